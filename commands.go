@@ -58,13 +58,13 @@ func HandleCommand[U, C, R, Tx any](s *Service[Tx], name, topic string,
 // and so are undo and unbook. The books may be nil. For a command that is never undone, write HandleCommandLeased[any, any](…, nil, nil).
 //
 // A compensation waits while the outcome of its command is unknown, so recovery must not be consumer.Abandon. Without deferral
-// it fails instead, and ends as a dead letter. A permanent failure is a dead letter, and no refusal, if an earlier call of it has moved money. The finding of a reconciler is answered too: the
+// it fails instead, and ends as a dead letter. A permanent failure is a dead letter, and no refusal, if an earlier call of it has moved money. The finding of a reconciler is booked and answered too: the
 // Body of its answer must be the encoded result.
 func HandleCommandLeased[U, S, C, R, Tx any](s *Service[Tx], name, topic string, recovery consumer.Recovery,
 	call func(ctx context.Context, command C) (R, error), book func(ctx context.Context, tx Tx, command C, result R) error,
 	undo func(ctx context.Context, compensation U, of R) (S, error), unbook func(ctx context.Context, tx Tx, compensation U, result S) error,
 ) {
-	pair := commandPair[U, C, R]{name: name, topic: topic, recovery: &recovery, books: book != nil || unbook != nil}
+	pair := commandPair[U, C, R]{name: name, topic: topic, recovery: &recovery, book: bookerOf(s, book), unbook: bookerOf(s, unbook)}
 	if call != nil {
 		pair.do = func(ctx context.Context, command C) (R, booking, error) {
 			result, err := call(ctx, command)
@@ -111,11 +111,11 @@ func (s *Service[Tx]) inTx(ctx context.Context, use func(Tx) error) error {
 
 // commandPair is a command with its compensation, of either kind of consumer.
 type commandPair[U, C, R any] struct {
-	name, topic string
-	recovery    *consumer.Recovery
-	books       bool
-	do          func(ctx context.Context, command C) (R, booking, error)
-	undo        func(ctx context.Context, compensation U, of R) ([]byte, booking, error) // may be nil
+	name, topic  string
+	recovery     *consumer.Recovery
+	book, unbook booker // for what a reconciler finds
+	do           func(ctx context.Context, command C) (R, booking, error)
+	undo         func(ctx context.Context, compensation U, of R) ([]byte, booking, error) // may be nil
 }
 
 func (p commandPair[U, C, R]) addTo(c *core) {
@@ -131,7 +131,7 @@ func (p commandPair[U, C, R]) addTo(c *core) {
 		encoded, err := msgtype.EncodeResult(&c.types, result)
 		return encoded, book, err
 	}
-	c.subscribe(p.name, p.topic, p.recovery, p.do == nil, handler{of: reflect.TypeFor[C](), takes: commands, command: &doing, books: p.books})
+	c.subscribe(p.name, p.topic, p.recovery, p.do == nil, handler{of: reflect.TypeFor[C](), takes: commands, command: &doing, book: p.book})
 	if p.undo == nil {
 		return
 	}
@@ -142,7 +142,7 @@ func (p commandPair[U, C, R]) addTo(c *core) {
 		}
 		return p.undo(ctx, msgtype.As[U](compensation), result)
 	}
-	c.subscribe(p.name, p.topic, p.recovery, false, handler{of: reflect.TypeFor[U](), takes: commands, command: &undoing, books: p.books})
+	c.subscribe(p.name, p.topic, p.recovery, false, handler{of: reflect.TypeFor[U](), takes: commands, command: &undoing, book: p.unbook})
 }
 
 // hasCommandKey reports whether a key is saga.CommandKey. Go compares functions in no other way.
@@ -224,7 +224,7 @@ func (w *wired) receiveCommand(msg *message.Message) error {
 
 // forEngine returns what the consumer's engine must know of the service. runs is [engine.Service].Runs.
 func (w *wired) forEngine(runs bool) engine.Service {
-	service := engine.Service{Runs: runs, Books: w.books()}
+	service := engine.Service{Runs: runs, Book: w.booker()}
 	if w.takes() != commands {
 		return service
 	}

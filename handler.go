@@ -11,6 +11,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/internal/sagas/receiver"
@@ -47,12 +48,13 @@ func Handle[T, Tx any](s *Service[Tx], name, topic string, handle func(ctx conte
 // and must be on a store without transactions.
 //
 // recovery says what happens when the outcome of call is unknown, as after a crash, or when book has failed. The
-// handlers of one consumer must have the same recovery, and only one may have a reconciler. A reconciler has no result
-// for book, so it must book what it finds with consumer.Settle. If it does not, that is logged as an error.
+// handlers of one consumer must have the same recovery, and only one may have a reconciler. If that finds an
+// effect and does not call consumer.Settle, book gets the Body of its answer, decoded as R. If that fails, the message is kept as
+// not booked. A consumer that is not [Strict] books nothing then, and logs an error.
 func HandleLeased[T, R, Tx any](s *Service[Tx], name, topic string, recovery consumer.Recovery,
 	call func(ctx context.Context, message T) (R, error), book func(ctx context.Context, tx Tx, message T, result R) error,
 ) {
-	s.subscribe(name, topic, &recovery, call == nil, handler{of: reflect.TypeFor[T](), books: book != nil, run: func(ctx context.Context, value reflect.Value) error {
+	s.subscribe(name, topic, &recovery, call == nil, handler{of: reflect.TypeFor[T](), book: bookerOf(s, book), run: func(ctx context.Context, value reflect.Value) error {
 		result, err := call(ctx, msgtype.As[T](value))
 		if err != nil || book == nil {
 			return err
@@ -68,14 +70,30 @@ func HandleLeased[T, R, Tx any](s *Service[Tx], name, topic string, recovery con
 	}})
 }
 
+// booker books the encoded result that a reconciler has found for a message.
+type booker = func(ctx context.Context, value reflect.Value, result []byte) error
+
+func bookerOf[T, R, Tx any](s *Service[Tx], book func(context.Context, Tx, T, R) error) booker {
+	if book == nil {
+		return nil
+	}
+	return func(ctx context.Context, value reflect.Value, found []byte) error {
+		result, err := msgtype.DecodeResult[R](&s.types, found)
+		if err != nil {
+			return dedup.Permanent(fmt.Errorf("the reconciler's answer needs a Body that decodes as %v: %w", reflect.TypeFor[R](), err))
+		}
+		return bookingOf(s, book, msgtype.As[T](value), result)(ctx)
+	}
+}
+
 // handler is a typed function of the program.
 type handler struct {
 	of  reflect.Type
 	run func(ctx context.Context, value reflect.Value) error
 	// runAll is set in place of run, if it takes a batch.
 	runAll func(ctx context.Context, values []reflect.Value) error
-	// books means that it is leased, and writes in a transaction too.
-	books bool
+	// book is nil unless it is leased, and writes in a transaction too.
+	book  booker
 	takes intake
 	// command is set in place of run, if it takes commands.
 	command *receiver.Handler
@@ -104,7 +122,7 @@ type subscriber struct {
 func (s *subscriber) takes() intake { return s.handlers[0].takes }
 
 func (s *subscriber) books() bool {
-	return slices.ContainsFunc(s.handlers, func(one handler) bool { return one.books })
+	return slices.ContainsFunc(s.handlers, func(one handler) bool { return one.book != nil })
 }
 
 func (c *core) subscribe(name, topic string, recovery *consumer.Recovery, missing bool, h handler) {
@@ -266,6 +284,8 @@ type scope struct {
 	message *message.Message   // nil outside a handler, and for a whole batch
 	batch   []*message.Message // nil outside a handler of HandleAll
 	outbox  outbox.Config
+	// locksOrder locks the key of each message with an order tag.
+	locksOrder bool
 }
 
 type scopeKey struct{}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
+	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -96,9 +97,11 @@ func (s scope) encode(ctx context.Context, topic string, value any, edits []func
 	if err != nil {
 		return encoded, err
 	}
+	encoded.LockKey = encoded.LockKey || s.locksOrder && encoded.Key != "" && s.of.types.HasOrder(value)
 	for _, edit := range edits {
 		edit(&encoded)
 	}
+	encoded.Headers = restore.Date(ctx, encoded.Headers, encoded.Delay) // an edit may have delayed it
 	return encoded, s.of.refuse(encoded)
 }
 

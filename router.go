@@ -94,6 +94,7 @@ type subscription struct {
 func (s subscription) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
 	set, told := s.of.settings, feedback.SubscriptionOf(ctx)
 	told.Watch, told.InService, told.SameGroup = engine.CoreOf(s.by).WatchLanes, true, set.sameGroup
+	told.Strict = s.of.contract.Rules() == contract.Strict
 	ctx = feedback.WithSubscription(ctx, told)
 	if s.of.dispatcher != nil {
 		ctx = context.WithValue(ctx, payload.Typed{}, true)
@@ -156,4 +157,12 @@ func (f failures) Error(_ string, err error, fields watermill.LogFields) {
 	}
 	cause := triage.Pattern(err.Error())
 	f.tally.Log(context.Background(), f.to, slog.LevelWarn, name+" "+cause, "message has failed, and is redelivered", "consumer", name, "cause", cause)
+}
+
+// lockOrder has strict consumers on database/sql lock the keys of what they publish with an order tag. That driver writes a message at
+// once, so another transaction could commit before it. On pgx the message is written with the COMMIT, and other stores lock by themselves.
+func (r *run) lockOrder() {
+	for _, one := range r.wired {
+		one.scope.locksOrder = r.db.pool == nil && r.db.backend == nil && one.contract.Rules() == contract.Strict
+	}
 }

@@ -59,10 +59,12 @@ func (s *Service[Tx]) Run(ctx context.Context) error {
 	err = r.check(ctx, err)
 	if err == nil {
 		r.expectEvents()
+		r.noticeRestore(ctx)
 		err = r.contracts.SignAll(ctx)
 	}
 	if err == nil {
 		defer r.contracts.SignOff(ctx)
+		r.lockOrder()
 		keepReading := context.AfterFunc(ctx, stopReading) // it may wait for the broker
 		err = r.subscribe(reading)
 		keepReading()

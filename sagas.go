@@ -65,7 +65,7 @@ func (s *Service[Tx]) SagaAnswers(name, topic string) {
 		}
 		msg := msgtype.As[*message.Message](answer)
 		msg.SetContext(ctx)
-		return runner.Answer(msg)
+		return waitsIfEarly(runner.Answer(msg))
 	}})
 }
 
@@ -176,6 +176,10 @@ func (c *core) deliverEvent(ctx context.Context, from handle.Source, event refle
 	if err == nil {
 		err = handle.Events(runner)(ctx, from, event)
 	}
+	return waitsIfEarly(err)
+}
+
+func waitsIfEarly(err error) error {
 	if early, is := errors.AsType[*handle.EarlyError](err); is {
 		return engine.Waits(early, early.After)
 	}

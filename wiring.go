@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"path"
 	"reflect"
@@ -20,11 +21,13 @@ import (
 	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/contract/deployment"
 	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/internal/rehearsal"
 	"github.com/oncebox/oncebox/internal/sagas/receiver"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/internal/text/spelling"
+	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -67,9 +70,7 @@ func (c *core) takeApart() (parts rehearsal.Service, err error) {
 		parts.Consumers = append(parts.Consumers, rehearsal.Consumer{
 			Topic: one.topic, Config: one.settings.LeasedConfig, Leased: one.recovery != nil, Handler: handler, Guards: c.guardCommands(one, all),
 			Join: func(by *consumer.Leased) {
-				if one.takes() == commands {
-					engine.CoreOf(by).JoinService(one.forEngine(false))
-				}
+				engine.CoreOf(by).JoinService(one.forEngine(false))
 			},
 		})
 	}
@@ -304,6 +305,29 @@ func (w *wired) handle(msg *message.Message) ([]*message.Message, error) {
 	}
 	inside.message = msg
 	return nil, handler.run(inside.in(msg.Context()), value)
+}
+
+// booker returns the consumer's [engine.Service].Book. Under an earlier release, its reconciler may have booked in a way of its own.
+func (w *wired) booker() func(feedback.Envelope, []byte) func(context.Context) error {
+	if !w.books() {
+		return nil
+	}
+	return func(from feedback.Envelope, result []byte) func(context.Context) error {
+		if w.contract.Rules() != contract.Strict && w.takes() != commands {
+			return nil
+		}
+		return func(ctx context.Context) error {
+			msg := message.NewMessageWithContext(ctx, from.ID, from.Payload)
+			maps.Copy(msg.Metadata, from.Metadata)
+			index, value, err := w.open(msg)
+			if err != nil || w.handlers[index].book == nil {
+				return err
+			}
+			inside := w.scope
+			inside.message = msg
+			return w.handlers[index].book(inside.in(outbox.WithIncoming(ctx, msg)), value, result)
+		}
+	}
 }
 
 // open returns the index of a message's handler, and the value for it.

@@ -21,6 +21,8 @@ type advice struct {
 var advices = map[triage.Kind]advice{
 	triage.UnknownOutcomes: {"unknown outcome", "unknown", "Find out what happened"},
 	triage.LateEffects:     {"late effect", "letters", "See the answers that show them"},
+	triage.GoneBack:        {Title: "The database seems to have gone back"},
+	triage.OpenRestore:     {Title: "A restore is under way"},
 	triage.ParkedSagas:     {"parked saga", "sagas", "See where they stand"},
 	triage.UntakenSagas:    {"overdue saga", "sagas?set=live", "See which are due"},
 	triage.DeadMessages:    {"dead outbox message", "outbox", "See what blocks the outbox"},

@@ -113,7 +113,7 @@ func TestRedriven_ARenamedConsumerKeepsTheCopyForItsFormerName(t *testing.T) {
 			require.NoError(t, err)
 			time.Sleep(time.Minute)
 		}
-		deliver("older", message.NewMessage("b1", []byte("b1")))
+		deliver("older", message.NewMessage("a1", []byte("a1")))
 		l.fail("a1", dedup.Permanent(errNoAccount))
 		deliver("former", message.NewMessage("a1", []byte("a1")))
 		l.fail("a1", nil)
@@ -123,9 +123,9 @@ func TestRedriven_ARenamedConsumerKeepsTheCopyForItsFormerName(t *testing.T) {
 			deliver(name, sent.Copy())
 		}
 		require.Equal(t, 2, l.count(consumer.EventDuplicate))
-		require.Equal(t, []string{"b1", "a1"}, l.after(0))
+		require.Equal(t, []string{"a1", "a1"}, l.after(0))
 		deliver("renamed", redriveOnly(t, l.store, "renamed"))
-		require.Equal(t, []string{"b1", "a1", "a1"}, l.after(0))
+		require.Equal(t, []string{"a1", "a1", "a1"}, l.after(0))
 
 		l.fail("c1", dedup.Permanent(errNoAccount))
 		deliver("former", message.NewMessage("c1", []byte("c1"))) // in the rollout
@@ -133,7 +133,29 @@ func TestRedriven_ARenamedConsumerKeepsTheCopyForItsFormerName(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		deliver("renamed", redriveOnly(t, l.store, "former"))
 		deliver("renamed", redriveOnly(t, l.store, "renamed"))
-		require.Equal(t, []string{"b1", "a1", "a1", "c1"}, l.after(0))
+		require.Equal(t, []string{"a1", "a1", "a1", "c1"}, l.after(0))
+	})
+}
+
+func TestRedriven_ACopyThatItsAddresseeDoesNotComeForIsKept(t *testing.T) {
+	eachLedger(t, func(t *testing.T, l *ledger) {
+		deliver := func(name string, msg *message.Message) error {
+			l.config.Name = name
+			_, err := l.consumer().Middleware(l.handle)(msg)
+			return err
+		}
+		require.NoError(t, deliver("renamed", message.NewMessage("b1", []byte("b1"))))
+		time.Sleep(3 * time.Hour) // both names share a group for so long
+		l.fail("a1", dedup.Permanent(errNoAccount))
+		require.NoError(t, deliver("former", message.NewMessage("a1", []byte("a1"))))
+		l.fail("a1", nil)
+		time.Sleep(10 * time.Minute)
+		sent := redriveOnly(t, l.store, "former")
+		require.ErrorContains(t, deliver("renamed", sent.Copy()), "has not come for it yet")
+		time.Sleep(time.Minute)
+		require.NoError(t, deliver("renamed", sent.Copy()))
+		require.NoError(t, deliver("renamed", redriveOnly(t, l.store, "renamed")))
+		require.Equal(t, []string{"b1", "a1"}, l.after(0))
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -306,6 +307,36 @@ func TestCQRS_TwoTypesWithOneKeyBothRunInAGroup(t *testing.T) {
 			require.Len(t, s.letters(), 2, "the fingerprint counts for each type")
 		}
 	})
+}
+
+func TestCQRS_AGroupSaysThatATypeMayHaveBeenRenamed(t *testing.T) {
+	eachConsumer(t, func(t *testing.T, s *typedShop) {
+		stop := s.readModel()
+		s.acks("h", placed{"o1", 100})
+		stop()
+		defer s.readModel()()
+		s.acks("h", paid{"o1", 100})
+		require.Equal(t, !s.leased, strings.Contains(s.logged(), "handled under a type that this process has not met"), "a leased one keeps no record of the bare key")
+	})
+}
+
+func TestCQRS_MiddlewareSaysThatANamelessDuplicateMayBeOfAnotherType(t *testing.T) {
+	t.Parallel()
+	for _, leased := range []bool{false, true} {
+		s := &typedShop{shop: openShop(t), leased: leased}
+		stop := s.run(func(router *message.Router) {
+			router.AddMiddleware(s.process("shop").Middleware)
+			s.events(router, nil, cqrs.NewEventHandler("h", s.onPaid))
+		})
+		s.acks("h", paid{"o1", 100})
+		for _, value := range []any{placed{"o2", 100}, paid{"o2", 100}} {
+			msg := s.marshal(value)
+			delete(msg.Metadata, "name")
+			require.True(t, s.deliver("h", msg))
+		}
+		stop()
+		require.Contains(t, s.logged(), "message is acked as a duplicate")
+	}
 }
 
 func TestCQRS_TheLaterTypeStaysADuplicateWhenTheFirstIsSwept(t *testing.T) {

@@ -3,15 +3,19 @@ package consumer_test
 import (
 	"context"
 	"io"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -110,4 +114,36 @@ func TestRestore_FindingNothingDoesNotCountIfTheProviderKnowsTheKey(t *testing.T
 	})
 	require.ErrorIs(t, err, io.EOF)
 	require.ErrorIs(t, b.request("1", nil), consumer.ErrUnresolved)
+}
+
+func TestRestore_CoversAConsumerThatTheBackupLacks(t *testing.T) {
+	t.Parallel()
+	b := setupLeased(t, func(config *consumer.LeasedConfig) { config.Recovery = consumer.SafeToRepeat(time.Hour) })
+	require.NoError(t, whole.Declare(t.Context(), b.store, time.Now().Add(-time.Hour), false))
+	require.NoError(t, whole.Declare(t.Context(), b.store, time.Now().Add(-3*time.Hour), false), "an earlier time changes nothing")
+	for id, age := range map[string]time.Duration{"lost": 2 * time.Hour, "new": time.Minute} {
+		msg := order(id)
+		consumer.WithStamp(msg, time.Now().Add(-age), "kafka")
+		_, err := b.Middleware(func(msg *message.Message) ([]*message.Message, error) {
+			require.Equal(t, "new", id)
+			return b.charge(msg)
+		})(msg)
+		require.NoError(t, err)
+	}
+	require.EqualValues(t, 1, b.charges.Load())
+	require.Len(t, b.letters(), 1)
+	require.Contains(t, b.letters()[0].Reason, "a restore has lost")
+}
+
+func TestRestore_SaysThatAMessageIsOlderThanItsRetention(t *testing.T) {
+	t.Parallel()
+	for age, swept := range map[time.Duration]bool{time.Minute: false, 400 * 24 * time.Hour: true} {
+		b := setupLeased(t, nil)
+		require.NoError(t, whole.Declare(t.Context(), b.store, time.Now(), false))
+		msg := order("1")
+		consumer.WithStamp(msg, time.Now().Add(-age), "kafka")
+		_, err := b.Middleware(b.charge)(msg)
+		require.NoError(t, err)
+		require.Equal(t, swept, strings.Contains(b.letters()[0].Reason, parked.Swept))
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -90,6 +91,7 @@ type Sweeper struct {
 	clock     steadyClock
 	rows      int // of the next piece
 	failures  int // in a row
+	restores  whole.Watch
 }
 
 // checkTimeout bounds the check of the store at the start.
@@ -182,6 +184,9 @@ func (s *Sweeper) checkStore(ctx context.Context) {
 func (s *Sweeper) Once(ctx context.Context) (map[store.SweepPart]int64, error) {
 	end := time.Now().Add(s.config.Budget)
 	removed := make(map[store.SweepPart]int64)
+	if restored, _ := s.restores.Held(ctx, s.store); restored.Open { // the replay needs old claims; an outage shows below
+		return removed, nil
+	}
 	var failed []error
 	for _, part := range s.parts() {
 		err := s.sweep(ctx, part, end, removed)

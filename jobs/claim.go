@@ -24,7 +24,7 @@ type state int
 
 const (
 	settled state = iota // it was begun, here or elsewhere
-	waits                // another run of the job is running
+	waits                // another run of the job is running, or a restore is open
 )
 
 var (
@@ -39,6 +39,9 @@ func (w *watch) claim(ctx context.Context, due plan) (state, error) {
 	id, err := dedup.NewClaimID(w.config.Name, jobrun.Key(due.at))
 	if err != nil {
 		return 0, err
+	}
+	if restored, err := w.restores.Held(ctx, w.store); restored.Open || err != nil { // the run would miss what is still to be replayed
+		return waits, err
 	}
 	if most := w.mostBeside(due); most > 0 {
 		beside, own, err := w.underWay(ctx, due.at, id)

@@ -9,6 +9,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/internal/wrapper"
 	"github.com/oncebox/oncebox/store"
@@ -30,6 +31,8 @@ type Job struct {
 	// writes has the claims of a transactional job, and is nil for any other.
 	writes *consumer.Consumer
 	pace   pace
+	// restores holds all runs while a restore is open.
+	restores whole.Watch
 	// next returns the log attribute with the command that an operator runs next, if the store knows it.
 	next func(arguments ...string) []any
 	// wall is this machine's clock. It is used only in reports.

@@ -65,7 +65,8 @@ func (r *Relay) tidyInCall(ctx context.Context, by *curfew) {
 	ctx, cancel := context.WithTimeout(ctx, by.limit(waiting, 2*tidyTimeout)/2)
 	defer cancel()
 	s := &session{Relay: r, broker: newBroker(), store: bounded{r.store, r.roles.holdups, r.config.LeaseFor}}
-	for more := true; more; {
+	held, unread := r.holdsDelayed(ctx) // the session that follows reports an error
+	for more := !held && unread == nil; more; {
 		moved, err := r.store.MoveDue(ctx, r.config.PageMessages)
 		if more = err == nil && moved > 0; err != nil && ctx.Err() == nil {
 			r.tell(ctx, Event{Kind: EventFailed, Bucket: -1, Err: err})

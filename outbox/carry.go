@@ -7,6 +7,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/internal/headers/carry"
+	"github.com/oncebox/oncebox/internal/restore"
 )
 
 // Metadata of consumer/nats, which the JetStream sink reads.
@@ -28,6 +29,7 @@ func WithIncoming(ctx context.Context, incoming *message.Message) context.Contex
 
 // inherit adds trace context and correlation ID to a message that lacks them.
 func inherit(ctx context.Context, to *Message) {
+	to.Headers = restore.Date(ctx, to.Headers, to.Delay)
 	_, traced := to.Headers[carry.TraceParent]
 	if !traced {
 		ctx = appending(ctx, to.Topic)

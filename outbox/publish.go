@@ -61,13 +61,18 @@ func (w *worker) publish(ctx context.Context, messages []store.Outgoing) (parked
 // try sends a batch, or the single message of a probe. A sink may block a probe until the broker is
 // back, so it is cancelled when the bucket is being released.
 func (w *worker) try(ctx context.Context, batch []store.Outgoing, probe bool) ([]error, error) {
+	batch, err := w.session.dated(ctx, batch)
+	if err != nil {
+		w.session.abandon(probe)
+		return nil, err
+	}
 	if probe {
 		var end context.CancelFunc
 		ctx, end = w.lease.untilRelease(ctx)
 		defer end()
 	}
 	results := w.send(ctx, batch)
-	err := checkResults(results, len(batch))
+	err = checkResults(results, len(batch))
 	if err == nil && probe && results[0] != nil && w.isReleasing() { // neither message nor broker is at fault
 		w.cursor.Ahead = store.UnknownAhead // it may have been published
 		err = errReleasing

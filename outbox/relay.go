@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
@@ -14,6 +15,7 @@ import (
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/metered"
+	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -131,6 +133,9 @@ type Relay struct {
 	sink   Sink
 	config RelayConfig
 	panics logs.Tally // of its hook
+
+	restores       whole.Watch
+	warnedOfGrants atomic.Bool
 }
 
 // NewRelay returns a relay that publishes st through sink. The error names every invalid field of config.

@@ -44,6 +44,9 @@ func (s *session) tidy(ctx context.Context) error {
 func (s *session) moveDue(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, tidyTimeout)
 	defer cancel()
+	if held, err := s.holdsDelayed(ctx); held || err != nil {
+		return err
+	}
 	moved, err := s.store.MoveDue(ctx, s.config.PageMessages)
 	if moved > 0 {
 		signal(s.woken)

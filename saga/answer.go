@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/failpoint"
+	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/store"
@@ -51,8 +52,24 @@ func (r *Runner) answer(ctx context.Context, msg *message.Message) error {
 	default:
 		return fmt.Errorf("%w: %s is missing or wrong", ErrNoSagaHeaders, address.Outcome)
 	}
-	return r.apply(ctx, to.Instance, func(ctx context.Context, d *definition, current store.Saga) (_ outcome, err error) {
+	restored := r.restores.Known() // a read needs a second connection, so only the time around a restore pays for it
+	if restore.IsPassedOn(ctx) {
+		if restored, err = r.restores.Read(ctx, r.store); err != nil {
+			return dedup.NotNow(err)
+		}
+	}
+	replayed := restored.Replays() && restored.Doubts(to.BeganAt())
+	err = r.apply(ctx, to.Instance, func(ctx context.Context, d *definition, current store.Saga) (_ outcome, err error) {
+		to, out := to, out
+		if replayed = replayed && d.isOfLostRun(current, to); replayed && to.Began != began(current) {
+			out.note, to.Began = noteBegan+to.Began, began(current)
+		}
 		if !current.Sent || addressOf(current) != to {
+			if replayed {
+				if met, err := r.meetLostRun(ctx, d, current, to, out); met.what != "" || err != nil {
+					return met, err
+				}
+			}
 			return out, d.plan.unawaited(current, to, out.what, msg.Metadata[address.Guarded] != "")
 		}
 		if out.what == succeeded && current.Unreadable != nil {
@@ -68,6 +85,10 @@ func (r *Runner) answer(ctx context.Context, msg *message.Message) error {
 		failpoint.Hit(failpoint.SagaAnswered)
 		return out, err
 	})
+	if replayed && restored.Open && errors.Is(err, store.ErrNoSaga) { // its cause may be replayed later
+		return fmt.Errorf("%w: %w", err, comesEarly(restored.Until))
+	}
+	return err
 }
 
 // errNoResult parks an instance that needs the result of a command which an operator has completed.

@@ -49,7 +49,7 @@ func (d *definition) changeBy(out outcome, current store.Saga) (store.SagaChange
 	if out.data != nil {
 		change.Data = out.data
 	}
-	if out.err != nil {
+	if change.Reason = out.note; out.err != nil {
 		change.Reason = out.err.Error()
 	} else if out.what == overdue && next.Status.Parked() {
 		change.Reason = unanswered

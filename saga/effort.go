@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/failpoint"
+	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -23,6 +24,8 @@ type effort struct {
 	since time.Time  // before it was taken, or its lease extended
 	// lastingKeys is the result of hasLastingKeys, from the first step on.
 	lastingKeys bool
+	// lost is what is known of the instance's lost run, for the current step.
+	lost lostRun
 }
 
 // outcome is the result of a step.
@@ -31,6 +34,7 @@ type outcome struct {
 	data  []byte        // nil: unchanged
 	err   error         // of a failure
 	delay time.Duration // before the next run, at least
+	note  string        // for the log, in place of a failure
 
 	who, why string // of an operator's decision
 	pausing  bool   // the decision has found the instance between two tries of its step
@@ -68,6 +72,8 @@ func (r *Runner) work(ctx context.Context, taken atHand) {
 		e.save(ctx, outcome{what: condemned, err: err})
 	case deaths >= r.config.MaxDeaths:
 		e.save(ctx, outcome{what: condemned, err: fmt.Errorf("%d processes have died at this step, or could not save it", deaths)})
+	case (taken.Awaiting && untouched || !taken.Awaiting && taken.Attempts > 0) && e.awaitsReplay(ctx):
+		e.postpone(ctx, whole.Pause)
 	case taken.Awaiting && untouched:
 		if e.save(ctx, outcome{what: overdue}) {
 			e.goOn(ctx)
@@ -101,12 +107,16 @@ func (e *effort) step(ctx context.Context) (on bool) {
 			on = e.save(ctx, outcome{what: failed, err: fmt.Errorf("step panicked with a %T", fault)})
 		}
 	}()
-	if out := e.holdStep(ctx); out.err != nil {
-		return e.end(ctx, out)
-	}
 	var err error
-	if e.lastingKeys, err = e.hasLastingKeys(ctx); err != nil {
+	if e.lastingKeys, err = e.hasLastingKeys(ctx); err == nil {
+		e.lost, err = e.readLostRun(ctx)
+	}
+	if err != nil {
 		return e.end(ctx, outcome{err: err, delay: outageDelay})
+	}
+	ctx = e.passOn(ctx)
+	if out := e.holdStep(); out.what != "" {
+		return e.endHeld(ctx, out)
 	}
 	if e.plan.kindOf(e.found.SagaState) != leased {
 		return e.transact(ctx)

@@ -138,6 +138,23 @@ func TestLeasedStep_ThatIsRefusedAfterACallWithoutMoneyTurnsBack(t *testing.T) {
 	require.Regexp(t, `WARN .* step=charge calls="\[stripe-v1 goods\]"`, log.String())
 }
 
+func TestLeasedStep_ThatIsRefusedAfterACallWhichMayHaveMovedMoneyParksANewSaga(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	require.NoError(t, b.store.SaveContract(t.Context(), store.Contract{Consumer: "selling", Revision: 1, Terms: []byte(`{"reading":"strict"}`)}))
+	by := b.payments(consumer.Manual())
+	d := b.leasedSteps(by)
+	d.Steps[1].Do = b.succeedsAndIsRefused(by, 0)
+	checkout := b.saga(d)
+	b.start(checkout)
+	parked := b.end(checkout, "order-1")
+	require.Equal(t, store.SagaStuck, parked.Status)
+	require.Contains(t, parked.Reason, "if no money has moved, turn back")
+	require.NoError(t, b.desk(checkout).TurnBack(t.Context(), parked.ID, "ann", "it was a decline"))
+	b.until(checkout, "order-1", store.SagaRolledBack)
+	require.Equal(t, 1, b.ran("goods"))
+}
+
 func TestLeasedStep_ThatIsPartlyDoneCanBeGivenUp(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)

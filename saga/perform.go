@@ -2,14 +2,13 @@ package saga
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/money/partly"
 	"github.com/oncebox/oncebox/internal/restore"
@@ -20,24 +19,11 @@ import (
 // wholeData marks an answer that holds all of the saga's data. Other answers are merged into the data.
 const wholeData = "application/vnd.oncebox.saga+json"
 
-// began distinguishes an instance from others with the same key: by its time from an earlier, expired one, and by
-// what follows the dot from one that began in the same microsecond in another namespace.
-func began(found store.Saga) string {
-	at := address.Began(found.CreatedAt)
-	if found.Namespace == "" {
-		return at
-	}
-	id := dedup.NamespacedID(found.ID, found.Namespace)
-	return at + "." + hex.EncodeToString(id[:8])
-}
+func began(found store.Saga) string { return address.Start(found.ID, found.CreatedAt, found.Namespace) }
 
-// keyOf is the key of a leased action: its own for each instance, step, direction and generation. start is from began.
+// keyOf is the key of a leased action. start is from began.
 func (d *definition) keyOf(found store.Saga, start string, undo bool, generation int) dedup.Key {
-	direction := "do"
-	if undo {
-		direction = "undo"
-	}
-	return dedup.Key{Scope: found.Key.Scope, ID: dedup.JoinParts(d.name, found.ID.String(), start, found.Step, direction, strconv.Itoa(generation))}
+	return dedup.Key{Scope: found.Key.Scope, ID: address.StepID(d.name, found.ID, start, found.Step, undo, generation)}
 }
 
 // perform runs a leased action, or retrieves its earlier result.
@@ -87,6 +73,16 @@ func (e *effort) refusal(ctx context.Context, err error, undo bool) outcome {
 	case done.Money, done.Last && e.found.Undoing: // the step may have been cut short
 		return e.keepsMoney(ctx, err)
 	default:
+		reading, cancel := context.WithTimeout(ctx, saveTimeout)
+		defer cancel()
+		rules, unread := e.pasts[e.name].lenient.Rules(reading, e.store, e.name)
+		if unread != nil {
+			return outcome{err: unread, delay: soon(unread)}
+		}
+		if done.Last && rules == contract.Strict {
+			return outcome{what: condemned, err: fmt.Errorf("%w; a retry makes no call: if no money has moved, turn back, "+
+				"and let a provider.Sign recognise such an answer; else finish it by hand, and mark it as done", err)}
+		}
 		e.config.Logger.WarnContext(ctx, "saga turns back from a step that has failed after calls which took effect, and does not undo those",
 			"saga", e.name, "instance", e.found.ID.String(), "step", e.found.Step, "calls", done.Calls)
 	}

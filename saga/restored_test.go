@@ -12,6 +12,10 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/sagas/address"
+	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -105,4 +109,114 @@ func TestRestore_AnInstanceDoesNotEndPastWhatItsLostRunMayHaveDone(t *testing.T)
 		require.NoError(t, b.desk(checkout).TurnBack(t.Context(), parked.ID, "ann", "has looked"))
 		require.Equal(t, store.SagaRolledBack, b.wait(checkout, "lost").Status)
 	}
+}
+
+func TestRestore_CoversASagaAndItsPerformerThatTheBackupLacks(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	require.NoError(t, whole.Declare(t.Context(), b.store, time.Now().Add(time.Hour), false))
+	checkout := b.saga(saga.Definition[order]{Name: "checkout", Steps: []saga.Step[order]{
+		{Name: "charge", Do: saga.Leased(b.payments(consumer.SafeToRepeat(time.Hour)), b.note("charge"))},
+	}})
+	b.start(checkout)
+	parked := b.end(checkout, "lost")
+	require.Equal(t, store.SagaUnknown, parked.Status)
+	require.Contains(t, parked.Reason, "a restore has lost")
+	require.Zero(t, b.ran("charge"))
+}
+
+func TestRestore_AnInstanceWithOnlyLocalStepsAheadIsParkedBeforeItTurnsBack(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	require.NoError(t, whole.Declare(t.Context(), b.store, time.Now().Add(time.Hour), false))
+	checkout := b.saga(b.threeSteps())
+	b.fail("charge", dedup.Permanent(errors.New("the wallet is empty")))
+	b.start(checkout)
+	parked := b.end(checkout, "lost")
+	require.Equal(t, store.SagaStuck, parked.Status)
+	require.NoError(t, b.desk(checkout).Retry(t.Context(), parked.ID, "ann", "its deposit has been replayed"))
+	require.Equal(t, store.SagaCompleted, b.wait(checkout, "lost").Status)
+}
+
+func TestRestore_AnInstanceWhoseTimerFiresBeforeTheReplayStillTakesItsAnswer(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	services, checkout := b.services(), b.saga(b.commandingSteps(time.Millisecond))
+	require.NoError(t, whole.Declare(t.Context(), b.store, time.Now().Add(time.Hour), false))
+	b.start(checkout)
+	asked := b.end(checkout, "lost")
+	require.NoError(t, b.desk(checkout).Retry(t.Context(), asked.ID, "ann", "it has not been sent"))
+	command := services.late("reserve")
+	require.Contains(t, b.until(checkout, "lost", store.SagaUnknown).Reason, "may have come in time")
+	answer := saga.Done(command, []byte(`{}`))
+	answer.SetContext(t.Context())
+	require.NoError(t, b.desk(checkout).Answer(answer))
+	next := b.until(checkout, "lost", store.SagaStuck)
+	require.Equal(t, "confirm", next.Step)
+	require.NoError(t, b.desk(checkout).Retry(t.Context(), next.ID, "ann", "nothing is released"))
+	b.until(checkout, "lost", store.SagaCompleted)
+}
+
+// lostCommands returns the command and the compensation of an instance that has given up on its answer, in a store that is then lost.
+func lostCommands(t *testing.T) (reserve, release *message.Message) {
+	b := newBed(t)
+	services, checkout := b.services(), b.saga(b.commandingSteps(soon))
+	defer b.start(checkout)()
+	_, err := checkout.Start(t.Context(), key("lost"), order{})
+	require.NoError(t, err)
+	return services.late("reserve"), services.late("release")
+}
+
+// startedAgain returns the services of an instance that has started again in a restore, and is parked before its command.
+func startedAgain(t *testing.T) (*services, *saga.Saga[order]) {
+	b := newBed(t)
+	require.NoError(t, whole.Declare(t.Context(), b.store, time.Now(), true))
+	services, checkout := b.services(), b.saga(b.commandingSteps(time.Hour))
+	services.answersTo(checkout)
+	b.start(checkout)
+	parked := b.end(checkout, "lost")
+	require.Equal(t, store.SagaUnknown, parked.Status)
+	require.Contains(t, parked.Reason, "a replayed answer moves it on")
+	return services, checkout
+}
+
+func TestRestore_AnInstanceThatStartsAgainTakesTheAnswerOfItsLostRun(t *testing.T) {
+	t.Parallel()
+	reserve, release := lostCommands(t)
+	s, checkout := startedAgain(t)
+	require.NoError(t, s.deliver("answers", saga.Done(reserve, []byte("shelf 7"))))
+	parked := s.until(checkout, "lost", store.SagaStuck)
+	require.Contains(t, parked.Reason, "may have been compensated", "an answer can be late")
+	require.Contains(t, parked.Data.Trail, "shelf 7")
+
+	require.NoError(t, s.desk(checkout).TurnBack(t.Context(), parked.ID, "ann", "it was refunded"))
+	s.until(checkout, "lost", store.SagaUnknown)
+	require.NoError(t, s.desk(checkout).Retry(t.Context(), parked.ID, "ann", "nothing is released"))
+	want, err := saga.CommandKey(release)
+	require.NoError(t, err)
+	got, err := saga.CommandKey(s.late("release"))
+	require.NoError(t, err)
+	require.Equal(t, want, got, "the receiver knows the step by the lost run's start")
+	require.Empty(t, s.held["reserve"])
+}
+
+func TestRestore_AnInstanceFollowsItsLostRunBack(t *testing.T) {
+	t.Parallel()
+	_, release := lostCommands(t)
+	s, checkout := startedAgain(t)
+	require.NoError(t, s.deliver("answers", saga.Done(release, nil)))
+	s.until(checkout, "lost", store.SagaRolledBack)
+	require.Empty(t, s.held, "no command is sent again")
+}
+
+func TestRestore_AnEffectOfTheLostRunThatNothingUndoesIsKept(t *testing.T) {
+	t.Parallel()
+	reserve, _ := lostCommands(t)
+	s, checkout := startedAgain(t)
+	runner := s.desk(checkout)
+	require.NoError(t, runner.TurnBack(t.Context(), s.wait(checkout, "lost").ID, "ann", "too soon"))
+	answer := saga.Done(reserve, nil)
+	answer.Metadata.Set(address.Guarded, "true")
+	answer.SetContext(restore.PassOn(t.Context(), time.Now()))
+	require.ErrorIs(t, runner.Answer(answer), letter.ErrAfterUndoing)
 }

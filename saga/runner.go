@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/sagas/handle"
 	"github.com/oncebox/oncebox/store"
 )
@@ -25,6 +26,8 @@ type Runner struct {
 	voice   voice
 	pasts   map[string]*past // by saga
 	sources map[handle.Source]awaiting
+
+	restores whole.Watch
 }
 
 // forService is an alias, so that embedding it adds no exported field.
@@ -89,6 +92,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	takers.Go(func() error { return r.take(ctx, taken) })
 	takers.Go(func() error { return r.workAlone(ctx) })
 	takers.Go(func() error { return r.storeRules(ctx) })
+	takers.Go(func() error { _, _ = r.restores.Read(ctx, r.store); return nil }) // for answers; each step tries again
 	takers.Go(func() error { return r.lookForNewer(ctx) })
 	for range r.config.Concurrency {
 		workers.Go(func() error {

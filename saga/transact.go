@@ -1,6 +1,7 @@
 package saga
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -76,8 +77,8 @@ func (e *effort) act(ctx context.Context, current store.Saga) (outcome, error) {
 		return outcome{what: sent}, nil
 	}
 	command, data, err := action.send(ctx, current.Data)
-	if err != nil {
-		return outcome{}, err
+	if err != nil || e.lost.mayHaveSent {
+		return outcome{what: sent, data: data}, err
 	}
 	command.Headers = e.addressed(command.Headers, current)
 	err = outbox.Append(ctx, e.store, command)
@@ -87,7 +88,9 @@ func (e *effort) act(ctx context.Context, current store.Saga) (outcome, error) {
 
 // addressed returns the headers of a command with those of the instance's current action.
 func (e *effort) addressed(own map[string]string, current store.Saga) map[string]string {
-	all := addressOf(current).Onto(own)
+	to := addressOf(current)
+	to.Began = cmp.Or(e.lost.began(), to.Began)
+	all := to.Onto(own)
 	all[address.Sent] = current.ChangedAt.UTC().Format(time.RFC3339)
 	if headers.IsPlain(e.name) {
 		all[address.Saga] = e.name

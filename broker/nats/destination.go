@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/oncebox/oncebox/internal/destination"
 	"github.com/oncebox/oncebox/internal/headers"
@@ -31,4 +33,22 @@ func (*connection) Refuse(message store.Message) error {
 		return fmt.Errorf("Headers: encoded for NATS they have %d bytes, more than %d", size, mostHeaderBytes)
 	}
 	return nil
+}
+
+// HasReadSince asks when a durable has last acked; see whole.Positioned. A server forgets that when it restarts, and then the stream's
+// last message may tell. Reading another one would need a further right.
+func (c *connection) HasReadSince(ctx context.Context, group, topic string, since time.Time) bool {
+	stream, err := c.streamOf(ctx, topic)
+	if err != nil {
+		return false
+	}
+	durable, err := stream.Consumer(ctx, group)
+	if err != nil {
+		return false
+	}
+	acked, about := durable.CachedInfo().AckFloor, stream.CachedInfo()
+	if acked.Last != nil {
+		return acked.Last.After(since)
+	}
+	return acked.Consumer > 0 && slices.Equal(about.Config.Subjects, []string{topic}) && acked.Stream == about.State.LastSeq && about.State.LastTime.After(since)
 }

@@ -39,10 +39,13 @@ func (c *connection) newSubscriber(ctx context.Context, config nats.Config, to b
 		}
 	}
 	sub, err := nats.NewSubscriber(config)
-	if err == nil {
-		topics.LogUnordered(ctx, c.logger, to, refusal)
+	if err != nil {
+		return nil, err
 	}
-	return sub, err
+	if err := topics.Unordered(ctx, c.logger, to, refusal); err != nil {
+		return nil, errors.Join(err, sub.Close())
+	}
+	return sub, nil
 }
 
 // mayPass tells a request that has failed from the subscriber's refusal of a setting, a right or a version.

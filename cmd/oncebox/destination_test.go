@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/destination"
+	"github.com/oncebox/oncebox/store"
 )
 
 func TestRelay_SendsWhereTheServicesDo(t *testing.T) {
@@ -50,4 +51,19 @@ func TestOutboxReset_ASplitSaysWhatBecomesOfDelayedMessages(t *testing.T) {
 	require.Contains(t, errOut, "2 delayed messages: the old primary publishes")
 	_, errOut = b.do(0, "outbox", "reset", "--split", "--promoted", "2026-01-02T15:04:05Z", "--why", "test")
 	require.Contains(t, errOut, "may be newer: 2")
+}
+
+func TestRelay_DoubtsAnAddressThatTheServicesDoNotUse(t *testing.T) {
+	b := setup(t)
+	last, err := destination.Read(t.Context(), b.Store)
+	require.NoError(t, err)
+	require.NoError(t, last.Replace(t.Context(), destination.Broker{Kind: destination.NATS, Hosts: "127.0.0.1:1,127.0.0.1:2"}, time.Now()))
+	relay := func(status int, more ...string) string {
+		_, errOut := b.do(status, append([]string{"relay", "--dry-run", "--nats"}, more...)...)
+		return errOut
+	}
+	require.Contains(t, relay(0, "nats://127.0.0.1:3"), "add --same-broker", "a script for an earlier release goes on")
+	require.NoError(t, b.SaveContract(t.Context(), store.Contract{Consumer: "billing", Revision: 1, Terms: []byte(`{"reading":"strict"}`)}))
+	require.Contains(t, relay(cli.StatusFailed, "nats://127.0.0.1:3"), "add --same-broker")
+	require.Empty(t, relay(0, "nats://127.0.0.1:3", "--same-broker")+relay(0, "127.0.0.1:2"))
 }

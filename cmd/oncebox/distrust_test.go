@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -30,6 +31,9 @@ func TestDistrust_AllLeavesOutTransactionalConsumers(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, until.After(time.Now()), name)
 	}
+	state, err := whole.Load(t.Context(), b.Store)
+	require.NoError(t, err)
+	require.True(t, state.Until.After(time.Now()) && !state.Open, "for those that the backup lacks")
 }
 
 func TestDistrust_TakesAConsumerThatTheBackupLacks(t *testing.T) {
@@ -41,4 +45,27 @@ func TestDistrust_TakesAConsumerThatTheBackupLacks(t *testing.T) {
 	until, err := b.Distrusted(t.Context(), store.Consumer{Name: "refunds", Retention: time.Hour})
 	require.NoError(t, err)
 	require.NotZero(t, until)
+}
+
+func TestRestore_IsOpenFromItsBeginToItsEnd(t *testing.T) {
+	b := setup(t)
+	_, said := b.do(1, "restore", "end", "--why", "replayed")
+	require.Contains(t, said, "no restore is under way")
+	b.do(0, "restore", "begin", "--dry-run")
+	b.do(0, "stuck")
+
+	b.do(0, "restore", "begin", "--why", "the backup of 03:00")
+	b.changeDeferred(`INSERT INTO oncebox.outbox_delayed (due_at, bucket, message_id, topic, headers, payload) VALUES (now() - interval '1 hour', 0, '1', 'due', '{}', '')`)
+	out, _ := b.do(cli.StatusFound, "stuck")
+	require.Contains(t, out, "a restore is under way")
+	out, _ = b.do(0, "restore", "end", "--dry-run")
+	require.Contains(t, out, "1 delayed message is held")
+
+	b.do(0, "restore", "end", "--why", "replayed")
+	state, err := whole.Load(t.Context(), b.Store)
+	require.NoError(t, err)
+	require.False(t, state.Open)
+	outbox, err := b.State(t.Context())
+	require.NoError(t, err)
+	require.Zero(t, outbox.Delayed, "it is in the outbox before the end, so a relay takes it for old")
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/console"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -107,6 +108,13 @@ func (b *bed) causesInConsumers() []cause {
 			answering := store.Consumer{Name: "answering", Retention: time.Hour}
 			require.NoError(b.t, b.Quarantine(b.t.Context(), store.DeadLetter{Consumer: answering, Class: dedup.ClassPermanent, Reason: reason}))
 		}, nil},
+		{triage.GoneBack, func() {
+			_, err := whole.Notice(b.t.Context(), b.Store, time.Now(), func(time.Time) string { return "its broker is ahead" })
+			require.NoError(b.t, err)
+		}, func() { b.do(0, "restore", "end", "--why", "nothing is lost") }},
+		{triage.OpenRestore, func() { require.NoError(b.t, whole.Declare(b.t.Context(), b.Store, time.Now(), true)) }, func() {
+			require.NoError(b.t, whole.End(b.t.Context(), b.Store, time.Now()))
+		}},
 		{triage.HeldKeys, func() { b.hold(heldLane, 1) }, nil},
 		{triage.StaleEntities, func() { b.goStale() }, nil},
 		{triage.Unretried, func() {

@@ -41,8 +41,8 @@ func onlyIDsDiffer(one, other string) bool {
 	})
 }
 
-// checkIDs returns [ErrParametersDiffer] if call is new, and may be the retry of a call that had other ids in its path.
-// It is no such retry if a run has made both calls, and has not lost the answer.
+// checkIDs returns [ErrParametersDiffer] if call is new, and may be the retry of a call that had other ids in its path, or
+// another endpoint. It is no such retry if a run has made both calls, and has not lost the answer.
 func (r run) checkIDs(ctx context.Context, call Call) error {
 	ours := r.tally.entries(call.Provider, call.Step)
 	var stored map[string]Entry
@@ -64,13 +64,20 @@ func (r run) checkIDs(ctx context.Context, call Call) error {
 	}
 	for operation, made := range stored {
 		inOneRun := made.Fate().Settled() && stored[call.Operation].FirstAt.After(made.FirstAt)
-		if _, repeated := ours[operation]; repeated || inOneRun || !mayHaveEffect(made) || !alike(operation, call.Operation) {
+		if _, repeated := ours[operation]; repeated || inOneRun || !mayHaveEffect(made) {
 			continue
 		}
-		if !made.Fate().Settled() || onlyIDsDiffer(operation, call.Operation) {
+		rule, isAlike := operations.SameCalls, alike(operation, call.Operation)
+		switch may, sure := operations.StandsFor(call.Provider, operation, call.Operation); {
+		case (isAlike || sure) && !made.Fate().Settled(), isAlike && onlyIDsDiffer(operation, call.Operation):
 			return refuse(operation)
+		case isAlike:
+		case may:
+			rule = operations.SameEndpoint
+		default:
+			continue
 		}
-		switch waived, err := r.waives(ctx, operations.SameCalls); {
+		switch waived, err := r.waives(ctx, rule); {
 		case err != nil:
 			r.tally.refuse(call, err)
 			return err

@@ -78,6 +78,8 @@ type opening struct {
 	// caller makes the call, and sameAccount is as in [TransportConfig].
 	caller      caller
 	sameAccount []string
+	// token is the call's credential, if its account is unknown.
+	token string
 }
 
 // forms returns the parameters in each form in which an earlier try may have stored them. A new call stores the first.
@@ -107,6 +109,16 @@ func (r run) open(ctx context.Context, call *Call, config opening) (key string, 
 			return "", err
 		}
 	}
+	comparesToken := false
+	if config.token != "" && len(config.Parameters) > 0 {
+		exempt, err := r.waives(ctx, operations.SameToken)
+		if err != nil {
+			return "", err
+		}
+		if comparesToken = !exempt; comparesToken {
+			config.caller.who = config.token
+		}
+	}
 	request := call.Parameters
 	for _, form := range config.forms(!waived) {
 		if call.Parameters, err = digestParameters(form); err == nil {
@@ -119,6 +131,8 @@ func (r run) open(ctx context.Context, call *Call, config opening) (key string, 
 	switch {
 	case r.tally.hasOther(*call, request):
 		return "", err
+	case comparesToken:
+		return "", errOtherToken
 	case config.caller != (caller{}):
 		return "", errOtherCredentials
 	}
@@ -130,7 +144,7 @@ func (r run) waives(ctx context.Context, rule operations.Rule) (bool, error) {
 	if waiver, is := r.intent.Ledger.(operations.Waiver); is {
 		return waiver.Waives(ctx, rule)
 	}
-	return false, nil
+	return rule.IsStrict(), nil
 }
 
 func begin(ctx context.Context, profile Profile, config opening) (*Attempt, error) {

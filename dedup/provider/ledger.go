@@ -32,6 +32,8 @@ func (retryError) Unwrap() error   { return ErrParametersDiffer }
 const (
 	errOtherCredentials retryError = "call was made before with other parameters or credentials, so its retry is not sent; " +
 		"if a key of the same account was rotated, list the old and the new one in TransportConfig.SameAccount"
+	errOtherToken retryError = "call was made before with other parameters or another token, whose account is unknown, so its retry is not sent; " +
+		"fetch tokens through the transport, or name the account in TransportConfig.Parameters"
 	errOtherParameters retryError = "call was made before with other parameters or credentials, so its retry is not sent; " +
 		"make the same call, or leave out of Parameters what varies between tries"
 )

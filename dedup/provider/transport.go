@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/money/operations"
 )
 
 // DefaultMaxRequestBytes is ample for a payment request. Uploads may need more.
@@ -166,11 +165,10 @@ func (t *Transport) begin(req *http.Request, body []byte, profile Profile, repea
 	if len(parameters) > 0 {
 		call.caller, call.sameAccount = t.tokens.callerOf(req.Header), t.config.SameAccount
 	}
-	ctx := req.Context()
 	if t.strict && t.tokens.isForeign(req.Header) { // otherwise the program says what is compared
-		ctx = context.WithValue(ctx, operations.ForeignToken{}, true)
+		call.token = headerOf(req.Header, "Authorization")
 	}
-	return begin(ctx, profile, call)
+	return begin(req.Context(), profile, call)
 }
 
 // with returns a copy of parameters that has one more.

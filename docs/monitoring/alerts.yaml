@@ -306,6 +306,15 @@ groups:
           description: '`oncebox stuck` says since when, and `oncebox top` on which host. If the job was removed on purpose, run `oncebox jobs retire {{ $labels.of }}`.'
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#jobs
 
+      - alert: OnceboxDatabaseGoneBack
+        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"gone_back"}) > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: 'The database of {{ $labels.job }} seems to have gone back, and no restore was begun'
+          description: 'Payments may be made again. `oncebox stuck` shows the sign.'
+          runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#restores
+
       - alert: OnceboxEffectAfterUndoing
         expr: max without (instance, pod) (oncebox_needs_operator{rule=~"late_effects"}) > 0
         for: 1m
@@ -316,7 +325,7 @@ groups:
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#effects-after-undoing
 
       - alert: OnceboxNeedsOperator
-        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"dead_letters|deferred_behind|deferred_long|parked_messages|stale_entities|wrong_clock|stream_held|stream_unread"}) > 0
+        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"dead_letters|deferred_behind|deferred_long|parked_messages|restore_open|stale_entities|wrong_clock|stream_held|stream_unread"}) > 0
         for: 15m
         labels: {severity: warn}
         annotations:

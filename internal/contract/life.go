@@ -122,3 +122,18 @@ func (c *Contract) Note(types ...string) {
 func (c *Contract) mayHaveHad(typ string, hasRun bool) bool {
 	return slices.Contains(c.Had, typ) || hasRun && c.Since.IsZero()
 }
+
+// RanUntil returns a time after which no process of the consumer has read a topic, by its signs of life. It is zero if a deployment
+// gives none.
+func (c *Contract) RanUntil(on Terms) (until time.Time) {
+	for _, d := range c.Deployments {
+		switch {
+		case !d.ReadsAs(on):
+		case d.Seen.IsZero() && d.Runs():
+			return time.Time{}
+		case !d.Seen.IsZero() && d.Seen.Add(upFor).After(until):
+			until = d.Seen.Add(upFor)
+		}
+	}
+	return until
+}

@@ -77,6 +77,12 @@ func (b Broker) IsOther(than Broker) bool {
 		differ(b.Cluster, than.Cluster) && differ(b.Hosts, than.Hosts)
 }
 
+// HasOtherHosts reports whether the hosts of both are known, and they share none.
+func (b Broker) HasOtherHosts(than Broker) bool {
+	others := strings.Split(than.Hosts, ",")
+	return differ(b.Hosts, than.Hosts) && !slices.ContainsFunc(strings.Split(b.Hosts, ","), func(one string) bool { return slices.Contains(others, one) })
+}
+
 // IsSame reports whether nothing suggests that two brokers differ.
 func (b Broker) IsSame(as Broker) bool {
 	return b.Kind == as.Kind && !b.IsOther(as) && (b.Hosts == as.Hosts || b.Cluster != "" && b.Cluster == as.Cluster)

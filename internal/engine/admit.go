@@ -102,6 +102,9 @@ func (c *Core) arrive(ctx context.Context, d *delivery) context.Context {
 			d.deferral = deferral
 		}
 	}
+	if !d.message.Nested { // its outer consumer may hold the only connection
+		c.readRestores(ctx)
+	}
 	d.doubted = c.mayHaveKilled(d.message)
 	switch due := d.due(); {
 	case due != nil: // the sweeper has kept its claim since

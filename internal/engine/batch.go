@@ -46,8 +46,8 @@ func (c *Transactional) HandleBatch(ctx context.Context, in Batch) (done, alone 
 	b := &batch{all: make([]*delivery, 0, len(in.Inputs)), ending: in.Ending}
 	if in.RunAll != nil {
 		b.handleAll = func(ctx context.Context, tx store.Batch, fresh []*delivery) error {
-			ctx = withOldestOrigin(ctx, fresh)
-			return in.RunAll(ctx, membersOf(ctx, tx, fresh))
+			ctx = c.withOldestOrigin(ctx, fresh)
+			return in.RunAll(ctx, c.membersOf(ctx, tx, fresh))
 		}
 	}
 	unwanted := c.admitBatch(ctx, b, in.Inputs)
@@ -67,7 +67,7 @@ func (c *Transactional) HandleBatch(ctx context.Context, in Batch) (done, alone 
 }
 
 // membersOf gives each new delivery its own context. ctx is in the trace of the first, and has the age of the oldest.
-func membersOf(ctx context.Context, tx store.Batch, fresh []*delivery) []Member {
+func (c *Core) membersOf(ctx context.Context, tx store.Batch, fresh []*delivery) []Member {
 	members, aged := make([]Member, len(fresh)), !restore.Origin(ctx).IsZero()
 	for i, d := range fresh {
 		own := ctx
@@ -75,7 +75,7 @@ func membersOf(ctx context.Context, tx store.Batch, fresh []*delivery) []Member 
 			own = trace.ContextWithSpan(ctx, d.span)
 		}
 		if aged {
-			own = restore.WithOrigin(own, d.earliest())
+			own = c.withOrigin(restore.WithOrigin(own, time.Time{}), d)
 		}
 		members[i] = Member{d.index, tx.Context(own, d.number)}
 	}

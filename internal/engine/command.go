@@ -48,7 +48,7 @@ func (l *Leased) answerRefusal(ctx context.Context, e *leasedDelivery, o *owned,
 	made, err := l.callsToEnd(ctx, o)
 	if err == nil {
 		failure := withEffects(refusal.Err, made)
-		if done, is := errors.AsType[*partly.DoneError](failure); is && (done.Money || refusal.Retried) {
+		if done, is := errors.AsType[*partly.DoneError](failure); is && (done.Money || done.Last || refusal.Retried) {
 			return l.bury(ctx, e, o, event, dedup.ClassPermanent, failure, write)
 		}
 		ending := l.ending(ctx, e, "", "refused: "+refusal.Error())

@@ -11,7 +11,9 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/repeats"
+	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/store"
 )
@@ -71,6 +73,9 @@ type LeasedStore interface {
 
 // Core is what the three state machines share: the door, identity, backoff and reporting.
 type Core struct {
+	restores   whole.Watch
+	groupTypes sync.Map // the names of the types that a cqrs group has had
+
 	store    store.Inbox
 	roles    roles
 	config   Config
@@ -96,8 +101,6 @@ type Core struct {
 	observers observers
 	started   sync.Once // see CheckSetup
 
-	registered atomic.Pointer[time.Time] // when the store first heard of it, once that was read
-
 	beginDeadline, handlerDeadline *deadline.Shared
 }
 
@@ -119,8 +122,9 @@ func newCore(st store.Inbox, config Config) *Core {
 type Service struct {
 	// Runs means that the consumer is on one handler of the service's own router.
 	Runs bool
-	// Books means that a leased handler also writes in a transaction, so its reconciler must do that too.
-	Books bool
+	// Book is nil unless a leased handler also writes in a transaction. It returns that write for what a reconciler has found and not
+	// booked, or nil if the consumer's rules leave it to the reconciler.
+	Book func(message feedback.Envelope, result []byte) func(context.Context) error
 	// Reconciled is nil unless the consumer answers its messages. Receiver then says so in its dead letters.
 	Reconciled Reconciled
 	Receiver   letter.Receiver

@@ -17,6 +17,7 @@ import (
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/engine/retrier"
 	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -54,7 +55,14 @@ func (c *Core) NewDeferral(ctx context.Context, config DeferralConfig) *Deferral
 		Concurrency: config.Concurrency, Limit: config.Limit, PollEvery: config.PollEvery,
 		// A delivery that takes longer may meet its own redelivery, which finds the claim in flight.
 		Lease: c.config.HandlerTimeout + DefaultBusyHold,
-		Brake: &d.brake, Interval: d.interval, Deliver: config.Deliver, Told: func(err error) { c.noteRetrier(ctx, err) },
+		Brake: &d.brake, Interval: d.interval, Told: func(err error) { c.noteRetrier(ctx, err) },
+		Deliver: func(due store.Due) retrier.Answer {
+			if c.awaitsReplay(due) {
+				d.brake.Wasted(feedback.Retry)
+				return retrier.Answer{Delay: whole.Pause}
+			}
+			return config.Deliver(due)
+		},
 	})
 	return d
 }

@@ -129,6 +129,7 @@ func (n *Endpoint) Handle(ctx context.Context, in Request) (Result, error) {
 // serve takes a request to its outcome.
 func (n *Endpoint) serve(ctx context.Context, x *exchange) error {
 	n.report(ctx, x.delivery)
+	n.readRestores(ctx)
 	busy, retries := busyWait{hold: n.waits.BusyHold}, retries{left: n.config.StoreRetries}
 	conflicts := conflicts{within: n.config.HandlerTimeout}
 	for {
@@ -210,7 +211,7 @@ func (n *Endpoint) attempt(ctx context.Context, x *exchange) (*store.HeldRecord,
 	}
 	handling, end := context.WithCancel(n.handlerDeadline.Within(ctx))
 	defer end()
-	inside := unit.Context(x.withOrigin(handling))
+	inside := unit.Context(n.withOrigin(handling, x.delivery))
 	if forgotten, err := n.forgotten(inside, x.delivery); err != nil || forgotten && held == nil {
 		x.verdict = dedup.Expired
 		return new(store.HeldRecord), err

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"log/slog"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/stored/typedkey"
@@ -23,6 +24,7 @@ type bareClaim struct {
 // moveToTypedKey moves the event to the claim of its type. A redriven message returns to the claim of its dead letter.
 func (c *Core) moveToTypedKey(d *delivery) error {
 	bare := &bareClaim{d.claim.ID, d.key}
+	c.noteGroupType(d.kind.name)
 	if d.message.Metadata[store.HeaderRedriven] == bare.id.String() {
 		return nil
 	}
@@ -36,6 +38,25 @@ func (c *Core) moveToTypedKey(d *delivery) error {
 func (d *delivery) mayBeOwn(held dedup.Fingerprint) bool {
 	theirs, typed := splitFingerprint(held)
 	return !typed || theirs.typ == d.kind.parts.typ
+}
+
+// noteGroupType remembers a name that the program has given to a type of a group. A program has few.
+func (c *Core) noteGroupType(name string) {
+	if _, known := c.groupTypes.Load(name); !known {
+		c.groupTypes.Store(name, true)
+	}
+}
+
+// warnOfRename is for an event whose key another type has had. Two types may share a key, but not if one is the other's former name.
+func (c *Core) warnOfRename(ctx context.Context, d *delivery, held dedup.Fingerprint) {
+	theirs, _ := splitFingerprint(held)
+	for name := range c.groupTypes.Range {
+		if newTypedFingerprint(d.kind.bare.key, name.(string), "", dedup.Fingerprint{}).typ == theirs.typ { //nolint:forcetypeassert // see noteGroupType
+			return
+		}
+	}
+	c.LogFault(ctx, slog.LevelWarn, "event runs although its key was handled under a type that this process has not met", "type", d.kind.name,
+		"claim", d.claim.ID.String(), "next", "nothing, unless this type was renamed: then the event takes effect twice, so restore the name")
 }
 
 // moveToBare makes the bare claim that of the delivery.
@@ -52,7 +73,11 @@ func (c *Transactional) claimBareToo(ctx context.Context, d *delivery) error {
 	bare := d.claim
 	bare.ID = d.kind.bare.id
 	held, err := c.store.ClaimAlso(ctx, bare)
-	if held == nil || !d.mayBeOwn(held.Record.Fingerprint) {
+	if held == nil {
+		return err
+	}
+	if !d.mayBeOwn(held.Record.Fingerprint) {
+		c.warnOfRename(ctx, d, held.Record.Fingerprint)
 		return err
 	}
 	if d.verdict = c.decide(ctx, d, held.Record, held.Now); d.verdict != dedup.Busy {

@@ -198,6 +198,7 @@ func (l *Leased) own(ctx context.Context, e *leasedDelivery, o *owned) error {
 		l.tell(ctx, e.delivery, e.event(EventReclaimed))
 	}
 	if e.guarded {
+		l.readRestores(ctx)
 		err = l.run(ctx, e, o, true)
 	} else if e.verdict == dedup.Recover {
 		err = l.follow(ctx, e, o)
@@ -217,7 +218,7 @@ func (l *Leased) own(ctx context.Context, e *leasedDelivery, o *owned) error {
 // run runs the handler under the lease and settles the record. fresh says that no earlier run
 // of this generation can have had an effect.
 func (l *Leased) run(ctx context.Context, e *leasedDelivery, o *owned, fresh bool) error {
-	ctx, e.verdict = e.withOrigin(ctx), dedup.Proceed
+	ctx, e.verdict = l.withOrigin(ctx, e.delivery), dedup.Proceed
 	if fresh {
 		e.unbooked = ""
 		if undone, err := l.isUndone(ctx, e, o); err != nil {

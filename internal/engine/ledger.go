@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/internal/money/operations"
 	"github.com/oncebox/oncebox/internal/money/partly"
@@ -25,10 +26,6 @@ type calls struct {
 func (c calls) Open(ctx context.Context, call provider.Call) (key string, err error) {
 	if err := c.checkProvider(ctx, call); err != nil {
 		return "", err
-	}
-	if c.lease.LockVersion > 1 && ctx.Value(operations.ForeignToken{}) != nil {
-		c.of.LogFault(ctx, slog.LevelWarn, "retry carries a token of an unknown account: under another account it would charge again",
-			"claim", c.lease.ClaimID.String(), "next", "fetch tokens through the transport, or name the account in TransportConfig.Parameters")
 	}
 	key, err = c.store.OpenCall(ctx, c.lease, call)
 	failpoint.Hit(failpoint.ProviderKeyKept)
@@ -74,11 +71,18 @@ func (c calls) checkProvider(ctx context.Context, call provider.Call) error {
 	return errOtherProvider
 }
 
-// Waives exempts a consumer that has run under release a31056e4 from a later rule; see [operations.Waiver].
+// Waives exempts a consumer that has run under an earlier release from a later rule; see [operations.Waiver].
 func (c calls) Waives(ctx context.Context, rule operations.Rule) (bool, error) {
-	is, err := c.of.isLenient(ctx)
+	rules, err := c.of.lenient.Rules(ctx, c.of.store, c.of.config.Name)
+	is := err == nil && (rules == contract.Lenient || rules != contract.Strict && rule.IsStrict())
 	switch {
-	case !is:
+	case !is, rule == operations.SameToken && c.lease.LockVersion == 1:
+	case rule == operations.SameToken:
+		c.of.LogFault(ctx, slog.LevelWarn, "retry carries a token of an unknown account: under another account it would charge again",
+			"claim", c.lease.ClaimID.String(), "next", "fetch tokens through the transport, or name the account in TransportConfig.Parameters")
+	case rule == operations.SameEndpoint:
+		c.of.LogFault(ctx, slog.LevelWarn, "retry leaves out a call that may have taken effect, and goes to another endpoint: if one stands for the other, it takes effect twice",
+			"claim", c.lease.ClaimID.String(), "next", "if they are different calls, give the second its own provider.WithStep once no retry is open")
 	case rule == operations.SameCalls:
 		c.of.LogFault(ctx, slog.LevelWarn, "retry leaves out a call that has succeeded, and makes another: if one stands for the other, it takes effect twice",
 			"claim", c.lease.ClaimID.String(), "next", "if they are different calls, give the second its own provider.WithStep once no retry is open")

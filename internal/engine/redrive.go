@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/erased"
 	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -49,20 +51,26 @@ func (d *delivery) cameThrough(topic string) bool {
 }
 
 // skipForeignRedrive acks such a copy as a duplicate. A consumer that may be its addressee under a new name keeps it as a
-// dead letter instead, since no other would run it.
+// dead letter instead, since no other would run it. That is one which has no claim for it, if the addressee does not turn up.
 func (c *Core) skipForeignRedrive(ctx context.Context, d *delivery) error {
 	sent := headers.ParseCopy(d.message.Metadata[headers.Redrive])
-	orphaned, err := c.hasFollowed(ctx, sent)
-	if orphaned {
-		orphaned, err = c.isUnclaimed(ctx, d)
+	var fate copyFate
+	unclaimed, err := c.isUnclaimed(ctx, d)
+	if unclaimed && err == nil {
+		fate, err = c.fateOf(ctx, d, sent)
 	}
 	switch {
 	case err != nil && !errors.Is(err, store.ErrNoRights) && !errors.Is(err, store.ErrNoTables):
 		event := d.event(EventUnavailable)
 		event.Class = dedup.ClassInfrastructure
 		return c.nack(ctx, d, event, err)
-	case orphaned:
+	case fate == awaited:
+		return c.nack(ctx, d, d.event(EventBusy), Waits(errNoAddresseeYet, addresseePause))
+	case fate == orphaned:
 		return c.quarantine(ctx, d, dedup.ClassPermanent, fmt.Errorf("it was redriven for consumer %s, which has been silent since this one began: "+
+			"if this is that consumer's new name, redrive this letter; if not, drop it", sent.Consumer))
+	case fate == untaken:
+		return c.quarantine(ctx, d, dedup.ClassPermanent, fmt.Errorf("it was redriven for consumer %s, which has not come for it: "+
 			"if this is that consumer's new name, redrive this letter; if not, drop it", sent.Consumer))
 	}
 	d.verdict = dedup.Replay
@@ -70,17 +78,31 @@ func (c *Core) skipForeignRedrive(ctx context.Context, d *delivery) error {
 	return nil
 }
 
+// copyFate is what becomes of a copy at its addressee.
+type copyFate int
+
+const (
+	taken    copyFate = iota // or it is of another store
+	awaited                  // the addressee may still report
+	untaken                  // it has not reported since the redrive
+	orphaned                 // it has fallen silent when this consumer began
+)
+
+var errNoAddresseeYet = errors.New("it was redriven for another consumer, which has not come for it yet")
+
+// An addressee reports with its first delivery, unless it has just done so. Others wait addresseeWithin for that.
+const addresseeWithin, addresseePause = 30 * time.Second, time.Second
+
 // rollout is how long a consumer's former name may still run beside its new one.
 const rollout = time.Hour
 
 // longSilence spans several reports of a consumer that gets messages.
 const longSilence = 5 * time.Minute
 
-// hasFollowed reports whether this consumer began after a copy's original had failed or in a rollout before, and the copy's
-// addressee has fallen silent. All times are by the store's clock.
-func (c *Core) hasFollowed(ctx context.Context, sent headers.Copy) (bool, error) {
-	if since := c.registered.Load(); c.roles.watched == nil || sent.First.IsZero() || since != nil && sent.First.Sub(*since) > rollout {
-		return false, nil
+// fateOf tells by the store's clock.
+func (c *Core) fateOf(ctx context.Context, d *delivery, sent headers.Copy) (copyFate, error) {
+	if c.roles.watched == nil || sent.First.IsZero() {
+		return taken, nil
 	}
 	all, err := c.roles.watched.Overview(ctx)
 	stateOf := func(name string) (store.ConsumerState, bool) {
@@ -91,16 +113,37 @@ func (c *Core) hasFollowed(ctx context.Context, sent headers.Copy) (bool, error)
 		}
 		return store.ConsumerState{Since: sent.At}, false
 	}
-	own, registered := stateOf(c.config.Name)
-	if registered {
-		c.registered.Store(&own.Since)
-	}
-	if own.Forgotten.After(own.Since) && own.Since.Sub(sent.First) < rollout { // the original may have been its first message
-		return false, nil
-	}
+	own, _ := stateOf(c.config.Name)
 	former, known := stateOf(sent.Consumer)
+	published := restore.Later(sent.At, d.stamp) // the outbox may be behind
+	if due := d.due(); due != nil {
+		published = due.At
+	}
+	switch {
+	case err != nil || !known:
+		return taken, err
+	case hasFollowed(own, former, sent):
+		return orphaned, nil
+	case sent.At.Sub(former.SeenAt) < 2*reportEvery:
+		return taken, nil
+	case own.Since.Before(sent.First) && own.Forgotten.After(sent.First):
+		c.LogFault(ctx, slog.LevelWarn, "a redriven copy is acked as that of another consumer, which is silent; this one's claims of that time are swept",
+			"addressee", sent.Consumer, "next", "nothing, unless this is that consumer's new name: then the message has not run")
+		return taken, nil
+	case all.Now.Sub(published) < addresseeWithin:
+		return awaited, nil
+	}
+	return untaken, nil
+}
+
+// hasFollowed reports whether a consumer began after a copy's original had failed or in a rollout before, and the copy's
+// addressee has fallen silent.
+func hasFollowed(own, former store.ConsumerState, sent headers.Copy) bool {
+	if own.Forgotten.After(own.Since) && own.Since.Sub(sent.First) < rollout { // the original may have been its first message
+		return false
+	}
 	overlapped := sent.First.Sub(own.Since) < rollout && own.Since.After(former.Since) && sent.At.Sub(former.SeenAt) > longSilence
-	return err == nil && known && (own.Since.After(sent.First) || overlapped) && former.SeenAt.Before(sent.At) && former.SeenAt.Sub(own.Since) < rollout, err
+	return (own.Since.After(sent.First) || overlapped) && former.SeenAt.Before(sent.At) && former.SeenAt.Sub(own.Since) < rollout
 }
 
 // isUnclaimed reports whether the consumer wants a message, and has no claim for it.

@@ -11,6 +11,7 @@ import (
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 )
@@ -31,12 +32,58 @@ type restoreDoubt struct {
 // youngAge is less than any restore takes.
 const youngAge = 10 * time.Second
 
-// withOrigin passes the age of a message on to the sagas and calls that its handler starts.
-func (d *delivery) withOrigin(ctx context.Context) context.Context {
+// withOrigin passes the age of a delivery on to the sagas, calls and messages that its handler starts.
+func (c *Core) withOrigin(ctx context.Context, d *delivery) context.Context {
+	state := c.restores.Known()
+	if at := c.causedAt(ctx, d, state); !at.IsZero() && (state.Open || state.Doubts(at)) {
+		return restore.PassOn(ctx, at)
+	}
 	if at := d.earliest(); !at.IsZero() {
 		return restore.WithOrigin(ctx, at)
 	}
 	return ctx
+}
+
+// causedAt returns the earliest time at which a delivery's first cause may have come into being. It is zero if the store was never restored.
+//
+// Only NATS and Kafka keep a message's timestamp in a replay. Elsewhere its sender sends it again, and it then looks new.
+func (c *Core) causedAt(ctx context.Context, d *delivery, state whole.State) time.Time {
+	if state.Until.IsZero() {
+		return time.Time{}
+	}
+	skew := min(ClockSkew, c.config.Retention/2)
+	stamped, shown := time.Now(), []time.Time{restore.Origin(ctx), d.key.At}
+	if due := d.due(); !d.stamp.IsZero() {
+		stamped = d.stamp
+	} else if due != nil {
+		stamped = due.At
+	}
+	arrived := stamped
+	if !d.stamp.IsZero() {
+		arrived = stamped.Add(-skew)
+	}
+	if !d.isCall() { // ctx may have the origin of another message of its batch
+		shown[0] = restore.DateOf(d.message.Metadata)
+		if first := headers.ParseCopy(d.message.Metadata[headers.Redrive]).First; !first.IsZero() && first.Before(arrived) {
+			arrived = first
+		}
+	}
+	if !d.stamp.IsZero() && (d.isCall() || d.source == headers.NATS || d.source == headers.Kafka) {
+		shown = append(shown, arrived)
+	}
+	if shown = slices.DeleteFunc(shown, time.Time.IsZero); len(shown) == 0 {
+		shown = append(shown, state.Ageless(stamped))
+	}
+	return slices.MinFunc(append(shown, arrived), time.Time.Compare)
+}
+
+// readRestores lets withOrigin know the last restore. If that fails, the delivery's messages have no origin, and the relay dates them.
+func (c *Core) readRestores(ctx context.Context) { _, _ = c.restores.Held(ctx, c.store) }
+
+// awaitsReplay reports whether a retry is from the backup, and may depend on what is still to be replayed. Later ones are part of the replay.
+func (c *Core) awaitsReplay(due store.Due) bool {
+	state, _ := c.restores.Held(context.Background(), c.store) // in an outage the delivery fails too
+	return state.Open && state.Doubts(due.At)
 }
 
 // earliest returns when the intent of a message may have begun, or zero if it is young or has no timestamp.
@@ -48,14 +95,15 @@ func (d *delivery) earliest() time.Time {
 }
 
 // withOldestOrigin is withOrigin for a whole batch, whose handler may start a saga for any of its messages.
-func withOldestOrigin(ctx context.Context, all []*delivery) context.Context {
-	oldest := all[0]
-	for _, d := range all[1:] {
-		if oldest.stamp.IsZero() || !d.stamp.IsZero() && d.stamp.Before(oldest.stamp) {
-			oldest = d
+func (c *Core) withOldestOrigin(ctx context.Context, all []*delivery) context.Context {
+	oldest := ctx
+	for _, d := range all {
+		own := c.withOrigin(ctx, d)
+		if at, least := restore.Origin(own), restore.Origin(oldest); !at.IsZero() && (least.IsZero() || at.Before(least)) {
+			oldest = own
 		}
 	}
-	return oldest.withOrigin(ctx)
+	return oldest
 }
 
 // withLastingKey gives the command of a saga the provider keys that it had before its instance was lost. A lenient consumer does
@@ -77,22 +125,24 @@ func (l *Leased) withLastingKey(ctx context.Context, e *leasedDelivery) (context
 
 // mayHaveRun reports whether the intent of a lease may have had runs that the store has swept or lost.
 func (l *Leased) mayHaveRun(ctx context.Context, e *leasedDelivery, o *owned) (bool, error) {
+	state, err := l.restores.Read(ctx, l.store)
+	if err != nil {
+		return false, err
+	}
+	old := state.Doubts(l.causedAt(ctx, e.delivery, state))
 	forgotten, err := l.forgottenBefore(ctx, o)
-	if err != nil || l.roles.distrusting == nil || !forgotten && l.hasCutoff(e.delivery) {
+	if err != nil || l.roles.distrusting == nil || !forgotten && !old && l.hasCutoff(e.delivery) {
 		return forgotten, err
 	}
 	read := func(ctx context.Context) (time.Time, error) { return l.roles.distrusting.Distrusted(ctx, l.identity) }
 	until := o.lease.Cutoffs.Distrusted
-	var distrusted bool
-	if forgotten {
-		if !o.lease.Cutoffs.Read {
-			until, err = read(ctx)
-		}
-		distrusted = l.before(e.stamp, until)
-	} else {
+	if !forgotten {
 		until, err = l.roles.distrusted.Read(ctx, read)
-		distrusted = !until.IsZero() && e.beganBefore(ctx, o, until)
+	} else if !o.lease.Cutoffs.Read {
+		until, err = read(ctx)
 	}
+	until = restore.Later(until, state.Until)
+	distrusted := old || forgotten && l.before(e.stamp, until) || !forgotten && !until.IsZero() && e.beganBefore(ctx, o, until)
 	if err != nil {
 		return forgotten, err
 	}
@@ -103,14 +153,25 @@ func (l *Leased) mayHaveRun(ctx context.Context, e *leasedDelivery, o *owned) (b
 	if e.wasReleased(reason, cleared) {
 		return false, nil
 	}
-	e.restored = reason
+	if e.restored = reason; e.outlives(ctx, l.config.Retention) {
+		e.restored += parked.Swept
+	}
 	return true, nil
+}
+
+// outlives reports whether an intent is known to be older than a retention.
+func (e *leasedDelivery) outlives(ctx context.Context, retention time.Duration) bool {
+	known := []time.Time{e.stamp, e.key.At, restore.Origin(ctx)}
+	if !e.isCall() {
+		known = append(known, restore.DateOf(e.message.Metadata))
+	}
+	return slices.ContainsFunc(known, func(at time.Time) bool { return !at.IsZero() && time.Since(at) > retention-min(ClockSkew, retention/2) })
 }
 
 // wasReleased reports whether an operator has released the intent since it was parked for the reason, and then sets e.cleared.
 func (e *leasedDelivery) wasReleased(reason, cleared string) bool {
 	was := e.before
-	released := was != nil && (was.Record.Released && was.Reason == reason || strings.HasSuffix(was.Reason, cleared))
+	released := was != nil && (was.Record.Released && strings.TrimSuffix(was.Reason, parked.Swept) == reason || strings.HasSuffix(was.Reason, cleared))
 	if released {
 		e.cleared = cleared
 	}

@@ -326,7 +326,7 @@ func (c *Transactional) within(ctx, handlerCtx context.Context, d *delivery, tx 
 	if one, ok := tx.(batchOfOne); ok {
 		tracked, _ = one.Unit.(store.Tracking)
 	}
-	_, err := run(c.enter(tx.Context(d.withOrigin(handlerCtx), d.number), d, running), tracked)
+	_, err := run(c.enter(tx.Context(c.withOrigin(handlerCtx, d), d.number), d, running), tracked)
 	c.leave(d, err)
 	if err == nil {
 		c.handlersWorked(ctx)

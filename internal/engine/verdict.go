@@ -125,6 +125,10 @@ func (c *Core) decide(ctx context.Context, d *delivery, held dedup.Record, now t
 		if verdict == dedup.KeyReused && hadFingerprint(ctx, d, held.Fingerprint) {
 			verdict = dedup.Decide(held, dedup.Fingerprint{}, now)
 		}
+		if verdict == dedup.Replay && !d.isCall() && d.message.AroundProcessor && !d.claim.Fingerprint.Declared() {
+			c.LogFault(ctx, slog.LevelWarn, "message is acked as a duplicate, and may be of another type: its metadata has no name", "claim", d.claim.ID.String(),
+				"next", typeAdvice)
+		}
 		return verdict
 	}
 	mine, both := k.parts, typed && k.name != ""

@@ -55,3 +55,6 @@ func BinaryIn(from map[string]string, name string) (stem, value string, is bool)
 	decoded, err := base64.StdEncoding.DecodeString(from[name])
 	return stem, string(decoded), err == nil && (!utf8.Valid(decoded) || slices.Contains(decoded, 0))
 }
+
+// Origin is a time in RFC 3339 that is no later than the first cause of a message. Only the messages around a restore have it.
+const Origin = "oncebox_origin"

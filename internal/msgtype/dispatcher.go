@@ -197,6 +197,10 @@ func (d *Dispatcher) Open(msg *message.Message) (handler int, value reflect.Valu
 		return 0, value, dedup.Permanent(dedup.NoEffect(err))
 	}
 	for _, field := range absent {
+		if path := field.Needs(r.samePaths); path != "" && d.rules == contract.Strict {
+			return 0, value, dedup.Permanent(dedup.NoEffect(fmt.Errorf("message lacks the field %s, and its handler would get zero: "+
+				"compare its JSON name with what is sent; if it may be left out, make it a pointer, or tag it omitempty", path)))
+		}
 		if field.Miss() {
 			d.settings.Logger.WarnContext(msg.Context(), "a tagged field has been in no message so far, and its handler gets zero", "consumer", d.settings.Name,
 				"type", r.name, "field", field.Path, "next", "compare its JSON name with what is sent; if it may be left out, make it a pointer")

@@ -67,3 +67,9 @@ func (all *Registry) MayLackTenant(orderingKey string) bool {
 	}
 	return false
 }
+
+// HasOrder reports whether the type of a value has an ordering key of its own.
+func (all *Registry) HasOrder(value any) bool {
+	pointer, err := PointerTo(value)
+	return err == nil && all.Of(pointer.Type()).order != nil
+}

@@ -20,7 +20,7 @@ func Trim(document []byte) []byte {
 }
 
 // Fit returns a document in which each field has at most one member, under its exact name. That is the given one if it
-// needs no change. absent are the tagged fields that it lacks, and that have never come. Time is linear in its size.
+// needs no change. absent are the tagged fields that it lacks; an optional one only if it has never come. Time is linear in its size.
 func (p *Plan) Fit(document []byte) (fitted []byte, absent []*Field, err error) {
 	return p.fit(document, new(fitting))
 }
@@ -195,9 +195,11 @@ func (f *fitting) fields(p *Plan, object jsontree.Node) {
 
 func (f *fitting) field(field *Field, c choice) {
 	switch {
-	case field.patience == 0, field.hasCome.Load():
-	case c.name.Exists() && string(c.value.Raw()) != "null":
-		field.hasCome.Store(true)
+	case field.patience == 0, field.patience > 1 && field.hasCome.Load():
+	case c.name.Exists() && (string(c.value.Raw()) != "null" || field.patience == 1 && field.plan.takesNull()):
+		if !field.hasCome.Load() { // a write would make the cores contend
+			field.hasCome.Store(true)
+		}
 	case !slices.Contains(f.absent, field):
 		f.absent = append(f.absent, field)
 	}

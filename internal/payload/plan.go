@@ -54,6 +54,28 @@ type Field struct {
 // Miss counts a message that lacks the field. It returns true once, if the field has never come and should have by now.
 func (f *Field) Miss() bool { return f.misses.Add(1) == f.patience && !f.hasCome.Load() }
 
+// Needs returns the first of the paths that is the field's own or lies within it, and that a message must have, or "". A pointer and
+// a field with omitempty or omitzero may be left out.
+func (f *Field) Needs(paths []string) string {
+	switch {
+	case f.patience != 1:
+		return ""
+	case slices.Contains(paths, f.Path):
+		return f.Path
+	}
+	for _, inner := range f.plan.fields {
+		if path := inner.Needs(paths); path != "" {
+			return path
+		}
+	}
+	return ""
+}
+
+// takesNull reports whether null is a value of its type.
+func (p *Plan) takesNull() bool {
+	return p.opaque || p.kind == reflect.Slice || p.kind == reflect.Map || p.kind == reflect.Interface
+}
+
 // longPatience is for fields that producers leave out when they are zero.
 const longPatience = 100
 

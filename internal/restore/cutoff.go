@@ -42,3 +42,11 @@ func (c *Cutoff) Read(ctx context.Context, read func(ctx context.Context) (time.
 	}
 	return until, err
 }
+
+// Later returns the later of two cutoffs.
+func Later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -23,6 +24,8 @@ type Facts struct {
 	SagaLetters map[string][]store.StoredLetter
 	// Interrupted has the jobs with runs that have no known end, none of which may have called a provider.
 	Interrupted map[string]bool
+	// Restore is the last restore of the store.
+	Restore whole.State
 	// Reports are sorted newest first, and include [store.ReportsCurrent].
 	Reports []store.Reported
 	// Blocked counts the outbox messages that have been parked for long, and BlockedAt is when the first was, if known.
@@ -57,7 +60,7 @@ func Gather(ctx context.Context, st Store, reports store.ReportSet) (f Facts, er
 
 // Complete reads the other facts, once Whole, Outbox and Reports are set.
 func (f *Facts) Complete(ctx context.Context, st any) error {
-	for _, find := range []func(context.Context, any) error{f.FindStale, f.FindStreams, f.FindSagaLetters, f.FindInterrupted, f.CountBlocked} {
+	for _, find := range []func(context.Context, any) error{f.FindStale, f.FindStreams, f.FindSagaLetters, f.FindInterrupted, f.CountBlocked, f.FindRestore} {
 		if err := find(ctx, st); err != nil {
 			return err
 		}

@@ -1,5 +1,5 @@
 // Package triage holds the diagnostics that the service, the metrics, the command and the console share: the rules of what
-// needs an operator (rules.go), what they are applied to (facts.go), how (needs.go, deferrals.go, sagas.go and jobs.go), and their
+// needs an operator (rules.go), what they are applied to (facts.go), how (needs.go, deferrals.go, sagas.go, jobs.go and restore.go), and their
 // log (journal.go); the causes of dead letters (causes.go), errors without their data (pattern.go), the forecasts and
 // results of redrives (prospects.go), the history of an intent (story.go), and commands as they are suggested (shell.go).
 package triage
@@ -60,7 +60,7 @@ func (k Kind) counted(whose string, count int64, since time.Time) []Need {
 // Needs applies the rules, and returns what they find in their order.
 func (f Facts) Needs() []Need {
 	now := f.Whole.Now
-	needs := slices.Concat(f.ofConsumers(), f.ofBrakes(), f.ofClocks(), f.ofOutbox(), f.ofSweeps(), f.ofStale(), f.ofStreams(), OfDeferrals(now, f.Deferrals...), f.ofJobs())
+	needs := slices.Concat(f.ofConsumers(), f.ofBrakes(), f.ofClocks(), f.ofOutbox(), f.ofSweeps(), f.ofStale(), f.ofStreams(), OfDeferrals(now, f.Deferrals...), f.ofJobs(), f.ofRestore())
 	if open := f.Whole.OldestTransaction; LongTransaction.exceeded(open) {
 		needs = append(needs, LongTransaction.state("database", now.Add(-open), Age(open)))
 	}

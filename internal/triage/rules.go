@@ -12,6 +12,8 @@ type Kind string
 const (
 	UnknownOutcomes Kind = "unknown_outcomes"
 	LateEffects     Kind = "late_effects"
+	GoneBack        Kind = "gone_back"
+	OpenRestore     Kind = "restore_open"
 	ParkedSagas     Kind = "parked_sagas"
 	UntakenSagas    Kind = "no_saga_runner"
 	DeadMessages    Kind = "dead_messages"
@@ -68,8 +70,9 @@ const Silent = 3 * time.Minute
 
 // The alerts that read the gauge of the rules. The others compare a measure with the rule's threshold.
 const (
-	jobAlert     = "OnceboxJobNotRunning"
-	generalAlert = "OnceboxNeedsOperator"
+	jobAlert      = "OnceboxJobNotRunning"
+	generalAlert  = "OnceboxNeedsOperator"
+	goneBackAlert = "OnceboxDatabaseGoneBack"
 )
 
 // Rules are all rules, starting with what may cost money. docs/operations.md lists them.
@@ -81,6 +84,14 @@ var Rules = []Rule{{
 	Kind: LateEffects, Noun: "steps that took effect after their undoing", one: "step that took effect after its undoing", Urgent: true,
 	Next: "dead list --forecast undone --consumer …", Alert: "OnceboxEffectAfterUndoing", Runbook: "effects-after-undoing",
 	Then: "The saga has turned back, and a payment or a reservation may still stand. Undo it by hand.",
+}, {
+	Kind: GoneBack, says: "seems to have gone back, and no restore was begun: %s", Urgent: true,
+	Next: "restore begin --dry-run", Alert: goneBackAlert, Runbook: "restores",
+	Then: "Payments may be made again. Stop the services, and begin a restore. If nothing was lost, end it instead.",
+}, {
+	Kind: OpenRestore, says: "a restore is under way: timeouts, jobs, earlier retries and delayed messages (%d) wait until the replay has caught up, and you end it", Urgent: true,
+	Next: "restore end --dry-run", Alert: generalAlert, Runbook: "restores",
+	Then: "Replay the messages, and have the senders send again. Then end the restore.",
 }, {
 	Kind: ParkedSagas, Noun: "parked sagas", one: "parked saga",
 	Next: "saga list …", Alert: "OnceboxSagasParked", Runbook: "parked-sagas",

@@ -2,6 +2,7 @@ package mongodb
 
 import (
 	"context"
+	"encoding/hex"
 	"fmt"
 
 	"github.com/oncebox/oncebox/store"
@@ -77,4 +78,16 @@ func (s *Store) SaveContract(ctx context.Context, contract store.Contract) error
 		return fmt.Errorf("save contract: %w", store.ErrConflict)
 	}
 	return err
+}
+
+// Home returns a text that all members of a replica set share, and a restored dump does not. A service notices a restore by it.
+func (s *Store) Home(ctx context.Context) (home string, err error) {
+	err = s.do(ctx, "identify the database", func(ctx context.Context) error {
+		found, err := s.c.meta.Database().ListCollectionSpecifications(ctx, m{"name": s.c.meta.Name()})
+		if err == nil && len(found) == 1 && found[0].UUID != nil {
+			home = hex.EncodeToString(found[0].UUID.Data)
+		}
+		return err
+	})
+	return home, err
 }

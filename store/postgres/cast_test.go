@@ -274,6 +274,12 @@ SELECT 0, 0, 0, 0, i % 16, '1:1:', '' FROM generate_series(1, 10000) AS i`)
 	restored, err := st.reader.Restored(t.Context())
 	require.NoError(t, err)
 	require.False(t, restored)
+	for _, watcher := range []store.Contracts{st.relay, st.sweeper} { // for a restore
+		_, err = watcher.Contracts(t.Context())
+		require.NoError(t, err)
+	}
+	_, err = st.operator.MoveDue(t.Context(), 1)
+	require.NoError(t, err)
 	require.NoError(t, st.ResetOutbox(t.Context(), store.Order{Who: "ann", Why: "test"}))
 }
 

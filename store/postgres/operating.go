@@ -37,6 +37,11 @@ func (l *ledger) Restored(ctx context.Context) (restored bool, err error) {
 	return relay.Restored(ctx, &l.relayPart)
 }
 
+// Home returns a text that a replica shares with its primary, and a restored dump does not. A service notices a restore by it.
+func (l *ledger) Home(ctx context.Context) (string, error) {
+	return admin.Home(ctx, &l.adminPart)
+}
+
 // Expire deletes the next chunk of old messages, letters or entries of the trail; see [store.Expiring]. Published
 // messages need the privileges of [store.UseRelay] or [store.UseEraser], and the others those of the latter.
 func (l *ledger) Expire(ctx context.Context, order store.ExpiryOrder) (done store.Expired, err error) {

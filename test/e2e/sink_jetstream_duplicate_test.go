@@ -121,3 +121,18 @@ func TestJetStream_AFirstCopyThatIsGoneCountsOnlyForAMessageThatMayHaveBeenSent(
 	require.Equal(t, noErrors(1), b.to.Publish(t.Context(), outbox.Page{Origin: "o", Messages: []store.Outgoing{other}}))
 	require.Equal(t, []string{"2"}, b.stored(queue))
 }
+
+func TestJetStream_AnIDProvesNothingInAStreamWhereOneWasShared(t *testing.T) {
+	t.Parallel()
+	url := os.Getenv("ONCEBOX_NATS_URL")
+	b := setupJetStreamSink(t, url)
+	queue := b.stream(b.name, func(c *jetstream.StreamConfig) { c.Retention = jetstream.WorkQueuePolicy })
+	require.Equal(t, noErrors(1), b.publish(out(b.name+".a", "k", 1)))
+	require.Equal(t, noErrors(1), b.publish(out(b.name+".b", "k", 1)))
+	require.Equal(t, noErrors(1), b.publish(out(b.name+".a", "k", 2)))
+	require.NoError(t, queue.Purge(t.Context()))
+
+	b.forget(url, b.to.Mark(0))
+	require.Equal(t, noErrors(1), b.publish(out(b.name+".b", "k", 2)))
+	require.Equal(t, []string{"2"}, b.stored(queue))
+}

@@ -3,6 +3,7 @@ package service_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -137,20 +138,32 @@ func open[Tx any](b *bed, db oncebox.Database[Tx], config oncebox.Config) *shop[
 // start runs the service until the test ends, and waits until it is ready.
 func (s *shop[Tx]) start() {
 	s.t.Helper()
+	require.NoError(s.t, s.try(), "the service has ended")
+}
+
+// try is start for a service that may be refused.
+func (s *shop[Tx]) try() (refusal error) {
+	s.t.Helper()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(s.t.Context()))
 	var err error
 	ended := make(chan struct{})
 	go func() { defer close(ended); err = s.Run(ctx) }()
 	s.stop = func() error { cancel(); <-ended; return err }
-	s.t.Cleanup(func() { require.NoError(s.t, s.stop()) })
+	s.t.Cleanup(func() {
+		if refusal == nil {
+			require.NoError(s.t, s.stop())
+		}
+	})
 	s.until("it is ready", func() bool {
 		select {
 		case <-ended:
-			s.t.Fatalf("the service has ended: %v", err)
+			refusal = errors.Join(errors.New("it has ended"), err)
+			return true
 		default:
+			return s.get("/ready").Code == http.StatusOK
 		}
-		return s.get("/ready").Code == http.StatusOK
 	})
+	return refusal
 }
 
 func (s *shop[Tx]) get(path string) *httptest.ResponseRecorder {

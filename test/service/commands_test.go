@@ -45,8 +45,10 @@ type market struct {
 }
 
 // newMarket has the steps "reserve" and "confirm". The latter refuses the purchase "unwanted".
-func newMarket(t *testing.T) *market {
-	m := &market{shop: setup(t).shop(), posted: make(chan *message.Message, 100)}
+func newMarket(t *testing.T) *market { return marketOn(setup(t)) }
+
+func marketOn(b *bed) *market {
+	m := &market{shop: b.shop(), posted: make(chan *message.Message, 100)}
 	s := m.Service
 	m.checkout = oncebox.AddSaga(s, saga.Definition[purchase]{
 		Name: "checkout",
@@ -417,7 +419,7 @@ func TestCommand_IsAnsweredWithWhatItsReconcilerFinds(t *testing.T) {
 			m := startMarket(t, receivesLeased(consumer.Reconcile(ask)), func(context.Context) error { return errors.New("no answer") })
 			m.deliver(m.buy("o1"))
 			m.reaches("o1", ends)
-			require.Contains(t, []string{"confirmed o1 C3", "rejected o1"}, strings.Join(m.book(), "; "))
+			require.Contains(t, []string{"reserved o1; confirmed o1 C3", "rejected o1"}, strings.Join(m.book(), "; "))
 			require.Empty(t, m.letters("depot"))
 		})
 	}

@@ -1,6 +1,8 @@
 package service_test
 
 import (
+	"context"
+	"database/sql"
 	"errors"
 	"strings"
 	"sync/atomic"
@@ -8,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/jackc/pgx/v5/stdlib"
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
@@ -21,9 +24,10 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres"
 )
 
-const unorderedLine = "order is not kept"
+const unorderedLine, refusedLine = "order is not kept", "order can't be kept"
 
 // keepsOrder has a1 fail until b1 has run, which is sent after a2. Failures stay with the broker, as in an outage.
 func keepsOrder(t *testing.T, on broker.Broker) {
@@ -57,7 +61,7 @@ func TestOrderTag_HoldsWithoutConcurrency(t *testing.T) {
 	}
 }
 
-// deploysInTurn runs a consumer with or without an order, and returns its log. Each deployment has a database of its own.
+// deploysInTurn runs a consumer with or without an order, and returns its log with any refusal. Each deployment has a database of its own.
 func deploysInTurn(t *testing.T, on broker.Broker, ordered ...bool) (log string) {
 	t.Helper()
 	name, topic := own("books"), own("bookings")
@@ -71,7 +75,10 @@ func deploysInTurn(t *testing.T, on broker.Broker, ordered ...bool) (log string)
 		} else {
 			oncebox.Handle(s.Service, name, topic, nothing[Invoiced])
 		}
-		s.start()
+		if refusal := s.try(); refusal != nil {
+			log += refusal.Error()
+			continue
+		}
 		send(s, topic, value)
 		s.await(name+" claimed", 1)
 		require.NoError(t, s.stop())
@@ -82,8 +89,8 @@ func deploysInTurn(t *testing.T, on broker.Broker, ordered ...bool) (log string)
 
 func survivesRollbacks(t *testing.T, on broker.Broker) {
 	t.Helper()
-	require.Equal(t, 1, strings.Count(deploysInTurn(t, on, false, true, false), unorderedLine), "it was made without order")
-	require.NotContains(t, deploysInTurn(t, on, true, false, true), unorderedLine)
+	require.Equal(t, 1, strings.Count(deploysInTurn(t, on, false, true, false), refusedLine), "it was made without order")
+	require.NotContains(t, deploysInTurn(t, on, true, false, true), refusedLine)
 }
 
 func TestOrderTag_TakesADurableAsItIs(t *testing.T) {
@@ -115,7 +122,28 @@ func TestOrderTag_LeavesTheNewDurableOfALenientConsumerReadableWithoutOrder(t *t
 func TestOrderTag_NamesASettingThatIsInItsWay(t *testing.T) {
 	t.Parallel()
 	limited := nats.Broker{URL: server(t, "ONCEBOX_NATS_URL"), Create: true, Subscriber: natssub.Config{MaxDeliver: 50}}
-	require.Regexp(t, unorderedLine+".*MaxDeliver", deploysInTurn(t, limited, true))
+	require.Regexp(t, refusedLine+".*MaxDeliver", deploysInTurn(t, limited, true))
 	keyed := subscriber.Config{Schema: "public", OrderingKey: func(msg *message.Message) string { return msg.UUID }}
 	require.Contains(t, deploysInTurn(t, sqlqueue.Broker{Create: true, Subscriber: keyed}, true), "Subscriber.OrderingKey replaces")
+}
+
+func TestOrderTag_LocksItsKeyOnDatabaseSQL(t *testing.T) {
+	b := setup(t)
+	db := stdlib.OpenDB(*b.db.Pool.Config().ConnConfig)
+	t.Cleanup(func() { _ = db.Close() })
+	on, _ := tables().(sqlqueue.Broker)
+	on.Pool = b.db.Pool
+	s := open(b, oncebox.SQL(db, postgres.Config{Schema: b.db.Schema}), b.config(on))
+	oncebox.Handle(s.Service, "billing", "orders", func(ctx context.Context, tx *sql.Tx, o OrderPlaced) error {
+		note := func() error {
+			_, err := tx.ExecContext(ctx, `INSERT INTO public.book (line)
+				SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid() AND objsubid = 1`)
+			return err
+		}
+		return errors.Join(note(), oncebox.Publish(ctx, "invoices", Invoiced{o.OrderID}), note(), oncebox.Publish(ctx, "bookings", Booked{"a1", "a"}), note())
+	})
+	s.start()
+	b.insert(`{"name": "OrderPlaced"}`, `{"order_id": "o1", "cents": 1}`)
+	s.await("billing claimed", 1)
+	require.Equal(t, []string{"0", "0", "1"}, b.column(`SELECT (line::int - min(line::int) OVER ())::text FROM public.book ORDER BY number`))
 }

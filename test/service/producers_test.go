@@ -157,7 +157,9 @@ func TestTags_AMethodGetsTheEnvelopeOnlyIfItOpensIt(t *testing.T) {
 
 func TestHandle_AMemberThatNeverComesIsReportedOnce(t *testing.T) {
 	b := setup(t)
-	s := b.deploy(billsOrders)
+	s := b.deploy(billsOrders, func(s *oncebox.Service[pgx.Tx]) {
+		s.Configure(func(c *oncebox.Settings) { c.Reading = oncebox.Lenient })
+	})
 	b.insert(`{}`, `{"order_id": "o1", "amount": 1}`)
 	b.insert(`{}`, `{"order_id": "o2", "amount": 1}`)
 	s.await("billing claimed", 2)
@@ -168,7 +170,7 @@ func TestHandle_AMessageWithoutATypeIsNotGuessedOnATopicWithSeveral(t *testing.T
 	b := setup(t)
 	s := b.deploy(billsOrders, func(s *oncebox.Service[pgx.Tx]) { oncebox.Handle(s, "thanking", "orders", notePaid) })
 	b.insert(`{}`, `{"order_id": "o1"}`)
-	b.insert(`{"name": "OrderPaid", "__TypeId__": "shop.OrderPlaced"}`, `{"order_id": "o2"}`)
+	b.insert(`{"name": "OrderPaid", "__TypeId__": "shop.OrderPlaced"}`, `{"order_id": "o2", "cents": 0}`)
 	s.await("billing dead", 2)
 	s.await("thanking claimed", 1)
 	require.Equal(t, []string{"paid o2 0"}, b.book())

@@ -87,7 +87,7 @@ func TestHandle_WhatCannotBeHandledIsADeadLetterWithoutItsPayload(t *testing.T) 
 		{placed, `{"order_id": "o1", "cents": 7654.321}`, `"cents" has a value of kind number`},
 		{placed, `{"cents": 1, "note": "secret"}`, `"order_id": is missing or empty`},
 		{placed, `{"order_id": "secret\ud83d"}`, `"order_id": has text that is not UTF-8`},
-		{placed, `{"order_id": "panics"}`, "a bug"},
+		{placed, `{"order_id": "panics", "cents": 1}`, "a bug"},
 		{`{}`, `{"order_id": "o1"}`, "names no type"},
 		{`{"name": "events.OrderPlaced"}`, `{"order_id": "o1"}`, `"events.OrderPlaced" has no handler`},
 		{`{"ce_type": "com.shop.order.paid"}`, `{"order_id": "o1"}`, `"com.shop.order.paid" has no handler`},

@@ -19,6 +19,9 @@ func main() {
 	program.Program[database]{
 		Variable: cli.DynamoVariable, Example: "oncebox", Place: "table", Keeps: "items",
 		Prepares: "Create the table, and turn its TTL on", Connect: connect, Examine: examineTable,
-		Refused: map[string]string{"saga": program.NoSagas, "deferred": program.NoDeferral, "sweep status": program.NoSweeps, "versions": program.NoVersions},
+		Refused: map[string]string{
+			"saga": program.NoSagas, "deferred": program.NoDeferral, "sweep status": program.NoSweeps, "versions": program.NoVersions,
+			"restore": program.NoRestore,
+		},
 	}.Main()
 }

@@ -66,7 +66,7 @@ func Root(own Own) *cobra.Command {
 	group("Repair",
 		repair.ClaimsCommand(), consumers.Command(), repair.DeadCommand(), repair.DeferredCommand(), erase.Command(), repair.JobsCommand(),
 		repair.OutboxCommand(), reconcile.Command(), repair.RecordsCommand(),
-		relay.Command(), repair.ResendCommand(), repair.SagaCommand(), repair.VersionsCommand())
+		relay.Command(), repair.ResendCommand(), repair.RestoreCommand(), repair.SagaCommand(), repair.VersionsCommand())
 	group("Set up", keys.KeysetCommand(), own.Migrate, repair.SweepCommand())
 	group("Develop", append(own.Develop, keys.Command())...)
 	root.SetHelpCommandGroupID("Look")

@@ -2,7 +2,6 @@ package reconcile
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -18,7 +17,6 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/statement"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/money/currency"
-	"github.com/oncebox/oncebox/internal/sagas/ending"
 	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/store"
 )
@@ -39,6 +37,9 @@ type reconcileView struct {
 	Counts    map[Verdict]int            `json:"counts"`
 	Advice    map[Verdict]string         `json:"advice"`
 	Found     []divergenceView           `json:"found"`
+	// Held counts the records of that verdict by reason. Unexplained are some of the objects that no record explains after a restore.
+	Held        map[string]int `json:"held,omitempty"`
+	Unexplained []string       `json:"unexplained,omitempty"`
 }
 
 type divergenceView struct {
@@ -53,6 +54,7 @@ type divergenceView struct {
 	Stated    string   `json:"stated,omitempty"`
 	Reported  string   `json:"reported,omitempty"`
 	Resolved  bool     `json:"resolved"`
+	Saga      string   `json:"saga,omitempty"`
 }
 
 const reconcileHelp = `Compare records with a payment provider's export; exit status 3 if they differ.
@@ -79,10 +81,14 @@ The WHAT column classifies each difference, and the output says what to do about
   missing     completed here before --until, but not in the export
   absent      the same, but the export is incomplete, or --until was not given.
               The export may just be too old: exports are often hours or a day behind
+  lacking     held by a restore, and the export proves that it has not taken effect
+  held        held by a restore, and proven neither to be done nor to be lacking
+  compensated a saga that a restore has parked has been refunded by its lost run
 
 Nothing is changed without --apply, which completes a record with an unknown outcome if the export
-proves all its calls. The handler's database writes are not made. Other differences are not fixed:
-check them with the provider.`
+proves all its calls. The handler's database writes are not made. It also releases those that are
+lacking, redrives their messages, and turns back compensated sagas.
+Other differences are not fixed: check them with the provider.`
 
 // recordStore is what the command needs of a store.
 type recordStore interface {
@@ -93,10 +99,11 @@ type recordStore interface {
 
 // Command returns `oncebox reconcile`.
 func Command() *cobra.Command {
-	var provider, file, until string
+	var provider, file, until, explained string
 	var since time.Duration
 	var apply, ignoreAmounts bool
 	var columns statement.Columns
+	var release []string
 	command := &cobra.Command{
 		Use: "reconcile", Short: "Compare records with a payment provider's export; exit status 3 if they differ", Args: cli.NoArguments,
 		Long: reconcileHelp,
@@ -109,6 +116,8 @@ func Command() *cobra.Command {
 	flags.BoolVar(&ignoreAmounts, "ignore-amounts", false, "compare no amounts, also for --apply")
 	flags.DurationVar(&since, "since", 7*24*time.Hour, "how far to look back")
 	flags.BoolVar(&apply, "apply", false, "complete records that the export proves")
+	flags.StringSliceVar(&release, "release", nil, "after a restore: the consumers that have no outside effect but their calls to this provider")
+	flags.StringVar(&explained, "explained", "", "after a restore: a file of the ids that belong to no held record; --apply adds those that it completes")
 	cli.Changes(command, func(ctx context.Context, s *cli.Session, st recordStore, o cli.Order, _ []string) error {
 		if provider == "" || file == "" || since <= 0 {
 			return cli.WrongUse("--provider and --export are required, and --since must be positive")
@@ -121,7 +130,10 @@ func Command() *cobra.Command {
 			return err
 		}
 		r := reconciliation{Page: s.Page, store: st, order: o, Comparison: Comparison{Provider: provider, Since: now.Add(-since), Sure: until != ""}}
-		r.IgnoreAmounts = ignoreAmounts
+		r.IgnoreAmounts, r.restored = ignoreAmounts, restoration{release: release, hasSince: flags.Changed("since")}
+		if r.restored.explained, err = readExplanations(explained); err != nil {
+			return err
+		}
 		if r.Sure {
 			if r.Until, err = endOfData(until, now); err != nil {
 				return err
@@ -190,6 +202,8 @@ type reconciliation struct {
 	order cli.Order
 	left  int // differences that were not fixed
 	view  reconcileView
+
+	restored restoration
 }
 
 func (r *reconciliation) load(ctx context.Context, name string, columns statement.Columns) error {
@@ -222,6 +236,9 @@ func (r *reconciliation) load(ctx context.Context, name string, columns statemen
 // run goes through the records page by page, and fetches the next while it compares one.
 func (r *reconciliation) run(ctx context.Context) error {
 	const page, tellEvery = 1000, 100_000
+	if err := r.findHeld(ctx); err != nil {
+		return err
+	}
 	var fetching sync.WaitGroup
 	defer fetching.Wait()
 	which := store.CallQuery{Provider: r.Provider, Since: r.Since}
@@ -239,6 +256,9 @@ func (r *reconciliation) run(ctx context.Context) error {
 			}
 		}
 	}
+	if err == nil {
+		err = r.decideHeld(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -249,19 +269,12 @@ func (r *reconciliation) run(ctx context.Context) error {
 }
 
 func (r *reconciliation) compare(ctx context.Context, one store.RecordState) error {
+	r.learn(one)
 	differences, proven := r.Compare(one)
-	resolved := false
-	if proven && !r.order.Dry {
-		_, err := ending.Resolve(ctx, r.store, one, cli.ResolutionOf(one, store.ResolveCompleted, r.order))
-		if err != nil && !errors.Is(err, dedup.ErrLeaseLost) { // else it has changed meanwhile
-			return err
-		}
-		resolved = err == nil
+	if proven {
+		return r.resolve(ctx, one, store.ResolveCompleted, differences)
 	}
-	for _, found := range differences {
-		r.list(found, cli.StateOf(one), resolved)
-	}
-	return nil
+	return r.resolve(ctx, one, "", differences)
 }
 
 func (r *reconciliation) list(one Difference, state string, resolved bool) {
@@ -270,10 +283,17 @@ func (r *reconciliation) list(one Difference, state string, resolved bool) {
 	}
 	if r.view.Counts[one.What]++; r.view.Counts[one.What] <= maxDivergences {
 		r.view.Found = append(r.view.Found, divergenceView{
-			What: one.What, Claim: one.Claim.String(), Consumer: one.Consumer, State: state, Step: one.Step, Operation: mask.Addresses(one.Operation),
+			What: one.What, Claim: textOf(one.Claim), Saga: textOf(one.Saga), Consumer: one.Consumer, State: state, Step: one.Step, Operation: mask.Addresses(one.Operation),
 			Reference: one.Reference, Objects: one.Objects, Stated: one.Stated, Reported: one.Reported, Resolved: resolved,
 		})
 	}
+}
+
+func textOf(id dedup.ClaimID) string {
+	if id.IsZero() {
+		return ""
+	}
+	return id.String()
 }
 
 // noteLimits prints what the comparison could not check.
@@ -291,6 +311,10 @@ func (r *reconciliation) noteLimits(matched int) {
 	for _, obstacle := range slices.Sorted(maps.Keys(r.Unweighed)) {
 		counted(r.Unweighed[obstacle], "call has", "calls have", "an amount that was not compared: "+string(obstacle))
 	}
+	for _, why := range slices.Sorted(maps.Keys(r.view.Held)) {
+		counted(r.view.Held[why], "record stays", "records stay", "held: "+why)
+	}
+	counted(r.restored.unsent, "dead letter is", "dead letters are", "released, but not sent again: see `oncebox dead causes`")
 	if r.Export.Gap != "" {
 		r.Note("the export is incomplete: %s", r.Export.Gap)
 	}
@@ -307,6 +331,10 @@ func (r *reconciliation) table() cli.Table {
 	if amounts {
 		rows[0] = append(rows[0], "STATED", "REPORTED")
 	}
+	sagas := len(r.restored.release) > 0 && slices.ContainsFunc(r.view.Found, func(one divergenceView) bool { return one.Saga != "" })
+	if sagas {
+		rows[0] = append(rows[0], "SAGA")
+	}
 	for _, one := range r.view.Found {
 		for i, object := range one.Objects {
 			one.Objects[i] = cli.Printable(object) // JSON would let some control characters pass
@@ -314,6 +342,9 @@ func (r *reconciliation) table() cli.Table {
 		row := []any{one.What, one.Claim, one.Consumer, one.State, one.Step, one.Operation, strings.Join(one.Objects, " "), one.Resolved, one.Reference}
 		if amounts {
 			row = append(row, one.Stated, one.Reported)
+		}
+		if sagas {
+			row = append(row, one.Saga)
 		}
 		rows = append(rows, row)
 	}

@@ -39,11 +39,11 @@ type Comparison struct {
 // undone is a completed record's payment that was refunded or cancelled, perhaps by a record not yet compared. It is
 // kept small, since there can be one per row.
 type undone struct {
-	claim     dedup.ClaimID
-	label     unique.Handle[label]
-	reference string
-	payment   *row
-	undoings  []*row
+	claim, saga dedup.ClaimID
+	label       unique.Handle[label]
+	reference   string
+	payment     *row
+	undoings    []*row
 }
 
 type label struct {
@@ -190,7 +190,7 @@ func (c *Comparison) postpone(record store.RecordState, one *call, refunded bool
 		return // another call of the step has said so
 	}
 	c.undone = append(c.undone, undone{
-		record.ClaimID, unique.Make(label{what, record.Consumer.Name, one.Step, one.Operation}), one.Reference, payment, one.undoings,
+		record.ClaimID, record.Saga, unique.Make(label{what, record.Consumer.Name, one.Step, one.Operation}), one.Reference, payment, one.undoings,
 	})
 }
 
@@ -204,7 +204,7 @@ func (c *Comparison) Rest() iter.Seq[Difference] {
 			}
 			l, object := one.label.Value(), cmp.Or(c.Export.objectOf(one.payment), "?")
 			if !yield(Difference{
-				What: l.what, Claim: one.claim, Consumer: l.consumer, Step: l.step, Operation: l.operation, Reference: one.reference, Objects: []string{object},
+				What: l.what, Claim: one.claim, Saga: one.saga, Consumer: l.consumer, Step: l.step, Operation: l.operation, Reference: one.reference, Objects: []string{object},
 			}) {
 				return
 			}

@@ -7,26 +7,29 @@ type Verdict string
 
 // The verdicts; [Verdict.Advice] says what each means.
 const (
-	Unrecorded Verdict = "unrecorded"
-	Repeated   Verdict = "repeated"
-	Unequal    Verdict = "unequal"
-	Unchecked  Verdict = "unchecked"
-	Reversed   Verdict = "reversed"
-	Declined   Verdict = "declined"
-	Pending    Verdict = "pending"
-	Unclear    Verdict = "unclear"
-	Missing    Verdict = "missing"
-	Absent     Verdict = "absent"
+	Unrecorded  Verdict = "unrecorded"
+	Repeated    Verdict = "repeated"
+	Unequal     Verdict = "unequal"
+	Unchecked   Verdict = "unchecked"
+	Reversed    Verdict = "reversed"
+	Declined    Verdict = "declined"
+	Pending     Verdict = "pending"
+	Unclear     Verdict = "unclear"
+	Missing     Verdict = "missing"
+	Absent      Verdict = "absent"
+	Lacking     Verdict = "lacking"
+	Held        Verdict = "held"
+	Compensated Verdict = "compensated"
 )
 
 // Verdicts returns all verdicts.
 func Verdicts() []Verdict {
-	return []Verdict{Unrecorded, Repeated, Unequal, Unchecked, Reversed, Declined, Pending, Unclear, Missing, Absent}
+	return []Verdict{Unrecorded, Repeated, Unequal, Unchecked, Reversed, Declined, Pending, Unclear, Missing, Absent, Lacking, Held, Compensated}
 }
 
 // Advice explains the verdict and what to do about it.
 //
-// Invariant: it never advises releasing a record or paying again. An export can't prove that nothing happened.
+// Invariant: but for [Lacking], it never advises releasing a record or paying again. A missing row does not prove that nothing happened.
 func (v Verdict) Advice() string {
 	return map[Verdict]string{
 		Unrecorded: "took effect at the provider, but is not completed here. Book it, and do not release the record; --apply completes those that the export proves",
@@ -40,7 +43,10 @@ func (v Verdict) Advice() string {
 		Unclear:   "the export does not show the payment's status, or which call of a step made it. Check with the provider; do not release the record, or pay again",
 		Missing: "confirmed by the provider before --until, and not in the export. Its handler may not send the reference, or the export may begin later than --since. " +
 			"Check with the provider; do not pay again",
-		Absent: "confirmed by the provider, and not in the export, which may be too old or incomplete. Use --until to say where its data ends; do not pay again",
+		Absent:      "confirmed by the provider, and not in the export, which may be too old or incomplete. Use --until to say where its data ends; do not pay again",
+		Lacking:     "held by a restore, and every effect in the export belongs to another record. --apply lets it run, and redrives its message",
+		Held:        "held by a restore, and the export proves neither that it is done nor that it is lacking. Do not release the record before you know",
+		Compensated: "a saga is on its way forward, but the run that a restore has lost has undone this step. --apply turns it back; then compare again",
 	}[v]
 }
 
@@ -54,6 +60,8 @@ type Difference struct {
 	// Claim and Consumer are those of the record.
 	Claim    dedup.ClaimID
 	Consumer string
+	// Saga is the instance that the record belongs to, or zero. A difference of an instance itself has no claim.
+	Saga dedup.ClaimID
 	// Step and Operation name the call, Reference is that of its latest generation.
 	Step, Operation, Reference string
 	// Objects are the ids in the export, up to [MaxObjects]; "?" where it names none.

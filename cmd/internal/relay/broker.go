@@ -95,7 +95,7 @@ func toNATS(address string) (broker, error) {
 			return broker{}, cli.WrongUse("the address of NATS is not of the form nats://host:port")
 		}
 	}
-	return broker{strings.Join(servers, ","), destination.Broker{Kind: destination.NATS}, func(context.Context) (outbox.Sink, func(), error) {
+	return broker{strings.Join(servers, ","), destination.Broker{Kind: destination.NATS, Hosts: destination.Hosts(address)}, func(context.Context) (outbox.Sink, func(), error) {
 		conn, err := natsgo.Connect(address, natsgo.Name("oncebox relay"),
 			natsgo.ReconnectBufSize(-1),                             // no delayed sends after a reconnect
 			natsgo.MaxReconnects(-1), natsgo.IgnoreAuthErrorAbort(), // --patience ends it
@@ -124,7 +124,7 @@ func toAMQP(address string, exchanges bool) (broker, error) {
 	if exchanges {
 		config.Route = func(one store.Outgoing) (exchange, routingKey string) { return one.Topic, one.Topic }
 	}
-	return broker{name, destination.Broker{Kind: destination.RabbitMQ, Space: parsed.Vhost}, func(context.Context) (outbox.Sink, func(), error) {
+	return broker{name, destination.Broker{Kind: destination.RabbitMQ, Hosts: destination.Hosts(address), Space: parsed.Vhost}, func(context.Context) (outbox.Sink, func(), error) {
 		conn, err := amqpgo.Dial(address) // fail early: the sink would keep retrying
 		if err != nil {
 			return nil, nil, err
@@ -160,7 +160,7 @@ func toKafka(addresses string, encrypted, direct bool, config kafka.Config) (bro
 	if encrypted {
 		config.Options = append(config.Options, kgo.DialTLSConfig(new(tls.Config)))
 	}
-	return broker{"kafka://" + addresses, destination.Broker{Kind: destination.Kafka}, func(ctx context.Context) (outbox.Sink, func(), error) {
+	return broker{"kafka://" + addresses, destination.Broker{Kind: destination.Kafka, Hosts: destination.Hosts(addresses)}, func(ctx context.Context) (outbox.Sink, func(), error) {
 		login, err := meetKafka(ctx, config, kafkaLogins(encrypted))
 		if err != nil {
 			return nil, nil, err

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/contract/lenient"
 	"github.com/oncebox/oncebox/internal/destination"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/outbox/sink/kafka"
@@ -44,6 +45,7 @@ type relayView struct {
 func Command() *cobra.Command {
 	var to brokerFlags
 	var patience time.Duration
+	var same bool
 	command := &cobra.Command{
 		Use: "relay", Short: "Publish the outbox's backlog, then exit", Args: cli.NoArguments,
 		Long: "Publish the outbox's backlog, then exit. Use it in an emergency, or after `oncebox dead redrive` if\n" +
@@ -54,13 +56,14 @@ func Command() *cobra.Command {
 			amqpVariable + ", which keeps the password off the command line. Kafka authenticates with\n" +
 			kafkaUserVariable + " and " + kafkaPasswordVariable + ", by SCRAM or, over TLS, also by PLAIN. Addresses\n" +
 			"with tls:// (NATS) or amqps:// use TLS.\n\n" +
-			"If a service has published this outbox, another kind of broker is refused, and on RabbitMQ a topic is\n" +
-			"an exchange instead of a queue.\n\n" +
+			"If a service has published this outbox, another kind of broker is refused, another address needs\n" +
+			"--same-broker, and on RabbitMQ a topic is an exchange instead of a queue.\n\n" +
 			"Topics are not renamed: each needs a JetStream subject or RabbitMQ queue of the same name. On Kafka\n" +
 			"and JetStream, each message is published exactly once, as by your own relay. On Kafka, this creates\n" +
 			"the topic " + kafka.DefaultNumbers + " if it is missing.",
 	}
 	to.add(command)
+	command.Flags().BoolVar(&same, "same-broker", false, "accept an address that the services don't use, such as a tunnel to their broker")
 	command.Flags().DurationVar(&patience, "patience", time.Minute, "exit after this long without progress")
 	return cli.Changes(command, func(ctx context.Context, s *cli.Session, st Store, o cli.Order, _ []string) error {
 		last, err := destination.Read(ctx, st)
@@ -78,6 +81,11 @@ func Command() *cobra.Command {
 		case last.Broker.OwnRoute:
 			return errors.New("the services of this database have a Sink.Route of their own: start one of them to publish")
 		}
+		if !same && at.to.HasOtherHosts(last.Broker) {
+			if err := doubtAddress(ctx, s, st, last.Broker, at); err != nil {
+				return err
+			}
+		}
 		if patience <= 0 {
 			return cli.WrongUse("--patience is not positive")
 		}
@@ -86,6 +94,20 @@ func Command() *cobra.Command {
 		}
 		return publishBacklog(ctx, s, st, o, at, patience)
 	})
+}
+
+// doubtAddress refuses an address that the services don't use. A script for an earlier release may rely on one, so that gets a warning.
+func doubtAddress(ctx context.Context, s *cli.Session, st Store, ofServices destination.Broker, at broker) error {
+	doubt := fmt.Errorf("the services of this database publish to %s, and what %s accepts counts as published: if that is the same broker, add --same-broker", ofServices, at.name)
+	if keeper, can := st.(store.Contracts); can {
+		if all, err := keeper.Contracts(ctx); err != nil {
+			return err
+		} else if lenient.AllStrict(all) {
+			return doubt
+		}
+	}
+	s.Note("%v", doubt)
+	return nil
 }
 
 func wouldRelay(ctx context.Context, s *cli.Session, st store.Operator, at broker) error {

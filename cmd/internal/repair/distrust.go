@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -30,14 +31,15 @@ func distrustClaimsCommand() *cobra.Command {
 		Use: "distrust", Short: "Declare that a consumer's claims may be missing, as after restoring a backup", Args: cli.NoArguments,
 		Long: "Declare that a consumer's claims may be missing, as after restoring a backup.\n\n" +
 			"An earlier message, run of a job or step of a saga may already have taken effect. Instead of running it, the\n" +
-			"consumer keeps it for an operator or calls its reconciler. This cannot be undone.\n\n" +
+			"consumer keeps it for an operator or calls its reconciler. This cannot be undone. On Postgres and MongoDB,\n" +
+			"`oncebox restore` does this and more.\n\n" +
 			"Running consumers need no restart: a leased one obeys within seconds, a transactional one within a minute.\n" +
 			"This also holds with Expired: dedup.NewGeneration. To allow for clocks, messages and sagas from the minute\n" +
 			"after --until count as earlier too. A client's retry, or a message that is published again, does not show its\n" +
 			"age: --for holds those back, and all new intents with them. A call of Do shows it by consumer.WithSent.",
 	}
 	command.Flags().StringVar(&flags.Consumer, "consumer", "", "the consumer, guard, job or saga")
-	command.Flags().BoolVar(&all, "all", false, "all of them but transactional consumers, whose lost writes must be made again")
+	command.Flags().BoolVar(&all, "all", false, "all of them, also those that the backup lacks, but no transactional consumers, whose lost writes must be made again")
 	command.Flags().StringVar(&until, "until", "", "time before which claims may be missing, as in 2026-01-02T15:04:05Z (default now)")
 	command.Flags().DurationVar(&flags.For, "for", 0, "also distrust what arrives within this time, up to 24h")
 	command.Flags().BoolVar(&flags.Lost, "lost", false, "accept a consumer that the store does not know, such as one that is newer than the backup")
@@ -59,10 +61,12 @@ func distrustClaimsCommand() *cobra.Command {
 			}
 		}
 		if all {
+			if err := distrustWhole(ctx, s, asked, o.Dry); err != nil {
+				return err
+			}
 			if names, err = withOutsideEffects(ctx, s); err != nil {
 				return err
 			}
-			s.Note("a consumer that is newer than the backup is not among these: distrust it with --consumer and --lost")
 		}
 		if !command.Flags().Changed("for") {
 			s.Note("%s; --for holds them back", ageless)
@@ -87,13 +91,44 @@ func distrustClaimsCommand() *cobra.Command {
 	})
 }
 
+// distrustWhole covers the consumers and sagas that the store does not know.
+func distrustWhole(ctx context.Context, s *cli.Session, order store.DistrustOrder, dry bool) error {
+	st, err := cli.Role[interface {
+		store.Base
+		store.Contracts
+	}](s)
+	if err == nil {
+		_, err = st.Contracts(ctx)
+	}
+	if err == nil && !dry {
+		if failed := moveDue(ctx, st); failed != nil {
+			s.Note("delayed messages that are due are NOT covered (%v): apply the operator's grants, and repeat this", failed)
+		}
+		var now time.Time
+		if now, err = st.Now(ctx); !order.Until.IsZero() && order.Until.Before(now) {
+			now = order.Until
+		}
+		if err == nil {
+			err = whole.Declare(ctx, st, now.Add(order.For), false)
+		}
+	}
+	switch {
+	case err == nil:
+		s.Note("this also holds for each leased consumer, guard, job and saga that the backup does not know")
+	case errors.Is(err, store.ErrNoTables), errors.Is(err, store.ErrNoRights):
+		s.Note("a consumer that is newer than the backup is NOT covered (%v): run migrate up, apply the operator's grants, and repeat this", err)
+		return nil
+	}
+	return err
+}
+
 // withOutsideEffects returns the consumers that are not known to be transactional. A saga may have the name of one that is.
 func withOutsideEffects(ctx context.Context, s *cli.Session) (names []string, err error) {
 	st, err := cli.Role[store.Watched](s)
 	if err != nil {
 		return nil, err
 	}
-	whole, err := st.Overview(ctx)
+	overview, err := st.Overview(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +136,7 @@ func withOutsideEffects(ctx context.Context, s *cli.Session) (names []string, er
 	if err != nil {
 		return nil, err
 	}
-	for _, one := range whole.Consumers {
+	for _, one := range overview.Consumers {
 		switch is, known := leased[one.Name]; {
 		case one.Shadow:
 		case is || !known:

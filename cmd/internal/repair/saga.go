@@ -75,12 +75,6 @@ func viewOfSaga(found store.Saga) sagaView {
 	}
 }
 
-// watchedSagas is a store that also knows which sagas there are.
-type watchedSagas interface {
-	store.Sagas
-	store.Watched
-}
-
 func listSagasCommand() *cobra.Command {
 	var live, reasons bool
 	var limit int
@@ -95,7 +89,7 @@ func listSagasCommand() *cobra.Command {
 	flags.IntVar(&limit, "limit", 50, "maximum number of instances to list")
 	flags.BoolVar(&reasons, "reasons", false, "show the error texts, which may reveal the saga's data")
 	command.MarkFlagsMutuallyExclusive("parked", "live")
-	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st watchedSagas, args []string) error {
+	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st cli.WatchedSagas, args []string) error {
 		if limit < 1 || limit >= 1000 {
 			return cli.WrongUse("--limit is not from 1 to 999")
 		}
@@ -339,10 +333,20 @@ type sagaMove struct {
 // decideCommand returns a command that applies verb to each instance. One refusal does not stop the others.
 func decideCommand(verb sagaVerb) *cobra.Command {
 	command := &cobra.Command{
-		Use: verb.name + " <instance>...", Short: verb.short, Args: cobra.MinimumNArgs(1),
+		Use: verb.name + " <instance>...", Short: verb.short,
 		Long: verb.short + ".\n\n" + verb.long + "\n\nA runner then continues the instances. The command uses the rules that runners have stored.",
 	}
 	var revisions []int64
+	var restored bool
+	command.Args = func(command *cobra.Command, args []string) error {
+		if restored {
+			return cli.NoArguments(command, args)
+		}
+		return cobra.MinimumNArgs(1)(command, args)
+	}
+	if verb.name != "mark-done" {
+		command.Flags().BoolVar(&restored, "restored", false, "all instances that a restore has parked, once it has ended")
+	}
 	command.Flags().Int64SliceVar(&revisions, "expect-revision", nil, "refuse instances that have changed: one revision per instance, from 'oncebox saga show'")
 	return cli.Changes(command, func(ctx context.Context, s *cli.Session, st store.Sagas, o cli.Order, args []string) error {
 		if len(revisions) > 0 && len(revisions) != len(args) {
@@ -352,6 +356,12 @@ func decideCommand(verb sagaVerb) *cobra.Command {
 		for i, arg := range args {
 			var err error
 			if ids[i], err = sagaNamed(arg); err != nil {
+				return err
+			}
+		}
+		if restored {
+			var err error
+			if ids, revisions, err = restoredSagas(ctx, s); err != nil {
 				return err
 			}
 		}

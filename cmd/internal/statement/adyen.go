@@ -42,7 +42,7 @@ func (r *reader) adyenReport(h *head) *layout {
 	h.need("Merchant Reference")
 	amount := r.adyenAmount(h)
 	return &layout{
-		format: "Adyen's report", status: journal,
+		format: "Adyen's report", status: journal, lags: !h.has("Record Type"), // only the payment accounting report has that
 		references: h.matching(func(name string) bool {
 			return strings.HasSuffix(name, "merchantreference") || strings.HasPrefix(name, "metadata")
 		}),

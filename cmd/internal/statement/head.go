@@ -125,7 +125,7 @@ func (r *reader) layoutOf(h *head, formats ...func(*head) *layout) (form *layout
 	if h.key < 0 && len(form.references) == 0 {
 		h.err = cmp.Or(h.err, fmt.Errorf("has no column for references: export it with %s, or name one by --reference-column", form.wanted))
 	}
-	r.Format, r.Keyed = form.format, r.Keyed || h.key >= 0
+	r.Format, r.Keyed, r.Lags = form.format, r.Keyed || h.key >= 0, form.lags
 	return form
 }
 

@@ -51,7 +51,7 @@ func (r *reader) paypalActivity(h *head) *layout {
 	status := -1
 	if h.has(names.description...) && !h.has(names.kind...) && !h.has(names.status...) {
 		name = h.need(names.description...)
-		form.format, form.wanted, form.status = "PayPal's monthly statement", "Invoice ID", name
+		form.format, form.wanted, form.status, form.lags = "PayPal's monthly statement", "Invoice ID", name, true
 	} else {
 		name, status = h.need(names.kind...), h.need(names.status...)
 		form.status = status
@@ -83,7 +83,7 @@ func (r *reader) paypalSettlement(h *head) *layout {
 	const noFooter = "the report ends without its footer RF: append its other files, or download it again"
 	r.Gap = noFooter
 	return &layout{
-		format: "PayPal's settlement report", status: code, wanted: "Invoice ID and Custom Field", references: h.matching(isPayPalReference),
+		format: "PayPal's settlement report", lags: true, status: code, wanted: "Invoice ID and Custom Field", references: h.matching(isPayPalReference),
 		frames: func(c cells) bool {
 			switch strings.ToUpper(c.at(line)) {
 			case "RF":

@@ -60,6 +60,8 @@ type Summary struct {
 	Bank bool
 	// NoRefunds reports whether the format lists only payments that are taken: no refunds, payouts or transfers.
 	NoRefunds bool
+	// Lags reports whether the format may lack a payment that was made within its time, until that is captured, settled or booked.
+	Lags bool
 	// Gap explains why payments may be missing, and what to do. It is empty if the statement appears complete.
 	Gap string
 

@@ -170,7 +170,7 @@ func (r *reader) stripeBalance(h *head) *layout {
 	intent, charge := h.find("payment_intent_id"), h.find("charge_id")
 	amount := r.stripeBalanceAmount(h)
 	return &layout{
-		format: "Stripe's balance report", status: category, wanted: "payment_metadata and refund_metadata",
+		format: "Stripe's balance report", lags: true, status: category, wanted: "payment_metadata and refund_metadata",
 		references: h.matching(func(name string) bool {
 			// A customer's metadata appears on all of that customer's payments.
 			return name == "description" || strings.Contains(name, "metadata") && !strings.HasPrefix(name, "customer")

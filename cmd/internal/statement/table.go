@@ -19,6 +19,8 @@ type layout struct {
 	wanted     string
 	// status is a column that is filled for payments and empty for totals.
 	status int
+	// lags is [Summary].Lags.
+	lags bool
 	// frames reports whether a line is a header or footer of the file. Optional.
 	frames func(cells) bool
 	// row reads all but key and references.

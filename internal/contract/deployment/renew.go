@@ -105,3 +105,22 @@ func (r *Deployment) renew(ctx context.Context, all contracts, now time.Time) er
 	}
 	return err
 }
+
+// RanUntil returns [contract.Contract.RanUntil] for each consumer that has such a time. Call it before SignAll.
+func (r *Deployment) RanUntil(ctx context.Context) (map[string]time.Time, error) {
+	until := make(map[string]time.Time)
+	if len(r.Consumers) == 0 {
+		return until, nil
+	}
+	all, err := readContracts(ctx, r.Store, true)
+	if err != nil {
+		return nil, err
+	}
+	for _, one := range r.Consumers {
+		at := all.of(one.Name).RanUntil(one.Terms)
+		if _, observes := all.observers[one.Name]; !at.IsZero() && !observes && !one.Observes && all.reports[one.Name].At.Before(at) { // or it has run on a router since
+			until[one.Name] = at
+		}
+	}
+	return until, nil
+}

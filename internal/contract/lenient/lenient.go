@@ -1,4 +1,4 @@
-// Package lenient tells the consumers and sagas that keep the rules of release a31056e4 for their calls and keys.
+// Package lenient tells the consumers and sagas that keep the rules of an earlier release for their calls and keys.
 //
 // The fact is in the contracts. A service stores it for its subscribing consumers, and Postgres and MongoDB store it for all
 // that are registered when the database is upgraded. One without a contract may have been idle until then, so it goes by the others.
@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/oncebox/oncebox/internal/contract"
@@ -19,49 +20,74 @@ import (
 // Terms is the contract of a consumer of which nothing is known but that it is lenient.
 const Terms = `{"reading":"lenient"}`
 
-// Fact remembers whether one consumer or saga is lenient. The zero Fact is ready, and safe for concurrent use.
-type Fact struct{ known atomic.Pointer[bool] }
+// Fact remembers the rules of one consumer or saga. The zero Fact is ready, and safe for concurrent use.
+type Fact struct {
+	known atomic.Pointer[contract.Reading]
+}
 
-// Read reports whether the consumer or saga of that name is lenient. Its own tables must exist. A store that does not show its
-// contracts says no. The first answer stays.
+// Read reports whether the consumer or saga of that name is lenient; see [Fact.Rules].
 func (f *Fact) Read(ctx context.Context, st any, name string) (bool, error) {
+	rules, err := f.Rules(ctx, st, name)
+	return rules == contract.Lenient, err
+}
+
+// Rules returns those under which the consumer or saga of that name began. Its own tables must exist. Without a contract of its own,
+// it is strict only if there are contracts, and all are. The first answer stays.
+func (f *Fact) Rules(ctx context.Context, st any, name string) (contract.Reading, error) {
 	if f.known.Load() == nil {
-		is, err := read(ctx, st, name)
+		rules, err := read(ctx, st, name)
 		if err != nil {
-			return false, err
+			return contract.Guessing, err
 		}
-		f.known.CompareAndSwap(nil, &is)
+		f.known.CompareAndSwap(nil, &rules)
 	}
 	return *f.known.Load(), nil
 }
 
-func read(ctx context.Context, st any, name string) (bool, error) {
+func read(ctx context.Context, st any, name string) (contract.Reading, error) {
 	behind, _ := wrapper.Behind(st)
 	keeper, can := behind.(store.Contracts)
 	if !can {
-		return false, nil
+		return contract.Guessing, nil
 	}
 	all, err := keeper.Contracts(ctx)
 	switch {
 	case errors.Is(err, store.ErrNoTables): // the schema is still that of a31056e4
-		return true, nil
+		return contract.Lenient, nil
 	case errors.Is(err, store.ErrNoRights):
-		return false, nil
+		return contract.Guessing, nil
 	case err != nil:
-		return false, err
+		return contract.Guessing, err
 	}
 	if own := slices.IndexFunc(all, func(one store.Contract) bool { return one.Consumer == name }); own >= 0 {
-		return isLenient(all[own]), nil
+		return rulesOf(all[own]), nil
 	}
-	if !slices.ContainsFunc(all, isLenient) {
-		return false, nil
+	if AllStrict(all) {
+		return contract.Strict, nil
+	}
+	if !slices.ContainsFunc(all, func(one store.Contract) bool { return rulesOf(one) == contract.Lenient }) {
+		return contract.Guessing, nil
 	}
 	// The others may be retired. If this fails, the next process tries again.
 	_ = keeper.SaveContract(ctx, store.Contract{Consumer: name, Revision: 1, Terms: []byte(Terms)})
-	return true, nil
+	return contract.Lenient, nil
 }
 
-func isLenient(stored store.Contract) bool {
+// AllStrict reports whether a store has consumers with contracts, and none of them began under an earlier release.
+func AllStrict(all []store.Contract) (strict bool) {
+	for _, one := range all {
+		if strings.HasPrefix(one.Consumer, " ") { // a record of the whole store
+			continue
+		}
+		if strict = rulesOf(one) == contract.Strict; !strict {
+			break
+		}
+	}
+	return strict
+}
+
+func rulesOf(stored store.Contract) contract.Reading {
 	var terms contract.Contract
-	return json.Unmarshal(stored.Terms, &terms) == nil && terms.Reading == contract.Lenient
+	_ = json.Unmarshal(stored.Terms, &terms) // a damaged one shows nothing
+	return terms.Reading
 }

@@ -12,6 +12,8 @@ type Subscription struct {
 	InService bool
 	// SameGroup means that the services of all other databases subscribe with this group too.
 	SameGroup bool
+	// Strict means that the consumer must not read without the order on which it relies.
+	Strict bool
 }
 
 // Watch calls read with the index of each message, in any order. unread has an entry for each message: nil, or why it was

@@ -4,6 +4,7 @@
 package address
 
 import (
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"maps"
@@ -164,4 +165,23 @@ func IsName(name string) bool {
 		}
 	}
 	return name != "" && len(name) <= 64
+}
+
+// Start distinguishes an instance from others with the same key: by its time from an earlier, expired one, and by what follows the dot
+// from one that began in the same microsecond in another namespace. It is an [Address].Began.
+func Start(instance dedup.ClaimID, at time.Time, namespace string) string {
+	if namespace == "" {
+		return Began(at)
+	}
+	id := dedup.NamespacedID(instance, namespace)
+	return Began(at) + "." + hex.EncodeToString(id[:8])
+}
+
+// StepID is the ID in the key of a leased action: its own for each instance, step, direction and generation.
+func StepID(saga string, instance dedup.ClaimID, start, step string, undo bool, generation int) string {
+	direction := "do"
+	if undo {
+		direction = "undo"
+	}
+	return dedup.JoinParts(saga, instance.String(), start, step, direction, strconv.Itoa(generation))
 }

@@ -15,6 +15,9 @@ const (
 	// HandedOver is the reason of a generation that a takeover has ended. The next one keeps its attempts.
 	HandedOver = "handed over: it had no effect, and another handler is to run it"
 
+	// Swept follows the reason of [Restored] if the record may also have been swept, long before.
+	Swept = "; it is older than its retention, so it may also have taken effect long before"
+
 	restored = "it may have taken effect in what a restore has lost: records are distrusted until "
 )
 
@@ -23,6 +26,16 @@ func Restored(until time.Time) string { return restored + until.UTC().Format(tim
 
 // IsRestored reports whether a reason is one of [Restored].
 func IsRestored(reason string) bool { return strings.HasPrefix(reason, restored) }
+
+// RestoredUntil returns the cutoff in a reason of [Restored], or zero.
+func RestoredUntil(reason string) time.Time {
+	text, _ := strings.CutPrefix(reason, restored)
+	if end := strings.IndexByte(text, 'Z'); end >= 0 {
+		text = text[:end+1]
+	}
+	until, _ := time.Parse(time.RFC3339Nano, text)
+	return until
+}
 
 // IsUnbooked reports whether the reason of a record or a letter begins with [Unbooked].
 func IsUnbooked(reason string) bool { return strings.HasPrefix(reason, Unbooked) }

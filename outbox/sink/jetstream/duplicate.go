@@ -76,6 +76,9 @@ func (p *sending) publish(ctx context.Context, one store.Outgoing, msg *natsgo.M
 					p.note(id, at, p.before)
 					answer(nil)
 				default:
+					if redriveOf(one) == "" && !hasIDOfCause(one, at.stream) {
+						p.shared.Store(at.stream, true)
+					}
 					again := p.message(p.page, one, origin(p.page.Origin, p.page.Bucket))
 					again.Header.Set(natsgo.MsgIdHdr, headers.NATSOwnID(one.ID, row))
 					p.publish(ctx, one, again, doubted, answer)
@@ -86,18 +89,23 @@ func (p *sending) publish(ctx context.Context, one store.Outgoing, msg *natsgo.M
 }
 
 // isFirstCopy reports whether the stream's message at the given place is this one. If that message is deleted or
-// can't be read, it counts as this one only if this one may have been sent before, and has not borrowed its ID.
+// can't be read, it counts as this one only if this one may have been sent before, and no ID is known to be shared in that stream.
 func (p *sending) isFirstCopy(ctx context.Context, one store.Outgoing, at stored, doubted bool) (bool, error) {
 	if hasIDOfCause(one, at.stream) {
 		return false, nil
 	}
 	first, found, err := p.firstCopy(ctx, at)
 	redriven := redriveOf(one) != ""
+	_, shared := p.shared.Load(at.stream)
 	switch {
 	case err != nil:
 		return false, err
+	case !found && doubted && !redriven && !shared:
+		p.warn("a message counts as published, since the stream has seen its ID; that copy is gone, so it can't be compared",
+			"stream", at.stream, "risk", "if two messages have had this ID, the second is lost")
+		return true, nil
 	case !found:
-		return doubted && !redriven, nil
+		return false, nil
 	case first.row == "": // sent by another producer, or by a relay of an earlier release
 		return strings.HasPrefix(first.origin, p.page.Origin+"/") && !redriven, nil
 	}

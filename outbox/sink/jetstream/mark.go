@@ -13,6 +13,8 @@ type mark map[string]milestone
 type milestone struct {
 	Sequence uint64 `json:"seq"`
 	ID       string `json:"id,omitempty"`
+	// Shared means that two different messages of the stream have had one ID.
+	Shared bool `json:"shared,omitempty"`
 }
 
 func (m milestone) is(one sent) bool {
@@ -43,7 +45,7 @@ func (s *Sink) note(id string, at stored, before mark) {
 	last, earlier := s.latest[at.stream], before[at.stream]
 	back := !at.duplicate && at.sequence <= earlier.Sequence && last.Sequence >= earlier.Sequence
 	if back || at.sequence > last.Sequence {
-		s.latest[at.stream] = milestone{at.sequence, id}
+		s.latest[at.stream] = milestone{Sequence: at.sequence, ID: id}
 	}
 	s.mu.Unlock()
 	if back {
@@ -57,6 +59,11 @@ func (s *Sink) note(id string, at stored, before mark) {
 func (s *Sink) Mark(int) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	encoded, _ := json.Marshal(s.latest) // can't fail
+	saved := make(mark, len(s.latest))
+	for stream, last := range s.latest {
+		_, last.Shared = s.shared.Load(stream)
+		saved[stream] = last
+	}
+	encoded, _ := json.Marshal(saved) // can't fail
 	return string(encoded)
 }

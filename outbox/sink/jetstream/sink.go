@@ -45,6 +45,8 @@ type Config struct {
 
 // Sink publishes to JetStream. It is safe for concurrent use.
 type Sink struct {
+	shared sync.Map // the streams in which two different messages have had one ID
+
 	js     jetstream.JetStream
 	async  *async
 	rights *rights

@@ -68,6 +68,11 @@ func (s *Sink) Resume(_ context.Context, from outbox.Takeover) error {
 	if from.Quiet <= clockSkew { // otherwise a search by time reads less
 		former.mark = parseMark(from.Mark)
 	}
+	for stream, last := range parseMark(from.Mark) {
+		if last.Shared {
+			s.shared.Store(stream, true)
+		}
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.doubts[origin(from.Origin, from.Bucket)] = newDoubts(former)

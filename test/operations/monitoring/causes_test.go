@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/jobs"
 	"github.com/oncebox/oncebox/outbox"
@@ -77,6 +78,7 @@ func (s *services) causes() map[string]func() {
 		"OnceboxSagasParked":            shop.strand,
 		"OnceboxSagaRunnerMissing":      shop.forsake,
 		"OnceboxEffectAfterUndoing":     shop.answerLate,
+		"OnceboxDatabaseGoneBack":       shop.goBack,
 		"OnceboxJobNotRunning":          shop.failAJob,
 		"OnceboxNeedsOperator":          func() {}, // dead letters stay
 		"OnceboxStoreDown":              func() { s.cable().GoAway() },
@@ -174,4 +176,9 @@ func (s *service) answerLate() {
 	reason := letter.Step{Saga: "checkout", Name: "charge", Instance: dedup.ClaimID{1}}.Into(letter.ErrAfterUndoing.Error())
 	answering := store.Consumer{Name: "answering", Retention: time.Hour}
 	require.NoError(s.t, s.store.Quarantine(s.t.Context(), store.DeadLetter{Consumer: answering, Class: dedup.ClassPermanent, Reason: reason}))
+}
+
+func (s *service) goBack() {
+	_, err := whole.Notice(s.t.Context(), s.store, time.Now(), func(time.Time) string { return "its broker is ahead" })
+	require.NoError(s.t, err)
 }

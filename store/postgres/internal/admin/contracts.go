@@ -50,3 +50,15 @@ func (s *Store) SaveContract(ctx context.Context, contract store.Contract) error
 	}
 	return db.Unavailable("save contract", err)
 }
+
+// A replica has the identifier and the OIDs of its primary. pg_upgrade keeps the OIDs, and changes the identifier.
+const readHome = `
+SELECT format('%s.%s %s %s', here.oid, 'oncebox.consumer'::regclass::oid, current_setting('server_version_num')::int / 10000, system_identifier)
+FROM pg_database AS here, pg_control_system()
+WHERE datname = current_database()`
+
+// Home identifies this copy of the tables.
+func Home(ctx context.Context, s *Store) (home string, err error) {
+	err = s.db.Query(ctx, func(on db.Session) error { return on.Row(ctx, s.db.In(readHome), nil, &home) })
+	return home, db.Unanswered("identify the database", err)
+}

@@ -27,7 +27,7 @@ var needs = []struct{ on, service, relay, sweeper, reader, operator string }{
 	{"clock()", "X", "X", "X", "X", "X"},
 	{"schema_version", "", "", "", "r", "r"},
 	{"consumer", "arw", "", "rw", "r", "arw"},
-	{"consumer_contract", "arw", "", "", "r", "arw"},
+	{"consumer_contract", "arw", "r", "r", "r", "arw"},
 	{"claims", "", "", "", "r", "r"},
 	{"inbox", "ard", "", "rd", "r", "rd"},
 	{"inbox_day_*", "ard", "", "rD", "r", "rd"},
@@ -56,7 +56,7 @@ var needs = []struct{ on, service, relay, sweeper, reader, operator string }{
 	{"outbox_id", "rU", "rU", "", "r", "rw"},
 	{"outbox", "a", "a", "", "", "arD"},
 	{"outbox_slot_*", "r", "rD", "", "r", "r"},
-	{"outbox_delayed", "arwd", "rwd", "", "r", "ar"},
+	{"outbox_delayed", "arwd", "rwd", "", "r", "arwd"},
 	{"outbox_parked", "r", "arwd", "", "r", "rwd"},
 	{"outbox_position", "r", "r", "", "r", "r"},
 	{"outbox_relay", "r", "arwd", "", "r", "r"},
@@ -90,8 +90,11 @@ var dispensable = []right{{"outbox_delayed", "DELETE"}, {"outbox_delayed", "UPDA
 // registering is what operators were not granted up to release a31056e4. They need it only to distrust a lost consumer.
 var registering = right{"consumer", "INSERT"}
 
+// watching is what relays and sweepers were not granted up to release e0af4f26. They need it only to notice a restore.
+var watching = right{"consumer_contract", "SELECT"}
+
 // retiring and running are what operators were not granted up to release e0af4f26. They need them only to retire a consumer, and to
-// run a job or end a command.
+// run a job, end a command or move delayed messages in a restore.
 var (
 	retiring = []right{{"consumer_contract", "INSERT"}, {"consumer_contract", "UPDATE"}}
 	running  = []right{{"idempotency_store", "INSERT"}, {"idempotency_scope", "INSERT"}, {"idempotency_scope", "UPDATE"}, {"saga", "INSERT"}}
@@ -244,7 +247,7 @@ func (l lacking) of(uses ...store.Use) string {
 		count, first := l.on(one)
 		switch {
 		case count == 0, slices.Contains(dispensable, one) && !slices.Contains(uses, store.UseRelay),
-			(one == registering || slices.Contains(retiring, one) || slices.Contains(running, one) || l[before12] && one.on == "inbox_version") && !slices.Contains(uses, store.UseService):
+			(one == registering || slices.Contains(retiring, one) || slices.Contains(running, one) || one == watching && !slices.Contains(uses, store.UseReader) && !slices.Contains(uses, store.UseOperator) || l[before12] && one.on == "inbox_version") && !slices.Contains(uses, store.UseService):
 			continue
 		case one.on == last:
 			names[len(names)-1] = one.privilege + ", " + names[len(names)-1]

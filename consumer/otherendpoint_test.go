@@ -1,0 +1,76 @@
+package consumer_test
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/memory"
+)
+
+func TestCalls_ARetryAtAnotherEndpointOrWithAnotherTokenIsNotSent(t *testing.T) {
+	t.Parallel()
+	type call struct{ path, token string }
+	stripe, square := provider.StripeV1(), provider.StripeV1()
+	square.Name = "square"
+	for name, row := range map[string]struct {
+		profile      provider.Profile
+		rules        string // of a contract in the store
+		first, retry call
+		refusal, log string
+	}{
+		"Stripe's other endpoint":   {stripe, "", call{"/v1/charges", "sk_1"}, call{"/v1/payment_intents", "sk_1"}, "other parameters", ""},
+		"a refund":                  {stripe, "strict", call{"/v1/charges", "sk_1"}, call{"/v1/refunds", "sk_1"}, "", ""},
+		"any endpoint":              {square, "strict", call{"/v2/payments", "sk_1"}, call{"/v2/checkouts", "sk_1"}, "other parameters", ""},
+		"any endpoint, in e0af4f26": {square, "", call{"/v2/payments", "sk_1"}, call{"/v2/checkouts", "sk_1"}, "", "goes to another endpoint"},
+		"the same token":            {stripe, "strict", call{"/v1/charges", "opaque"}, call{"/v1/charges", "opaque"}, "", ""},
+		"another token":             {stripe, "strict", call{"/v1/charges", "opaque"}, call{"/v1/charges", "rotated"}, "fetch tokens through the transport", ""},
+		"another, in e0af4f26":      {stripe, "", call{"/v1/charges", "opaque"}, call{"/v1/charges", "rotated"}, "", "token of an unknown account"},
+	} {
+		var got atomic.Int32
+		bank := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			got.Add(1)
+			w.WriteHeader(http.StatusBadGateway)
+		}))
+		t.Cleanup(bank.Close)
+		transport, err := provider.NewTransport(row.profile, provider.TransportConfig{})
+		require.NoError(t, err)
+		var log strings.Builder
+		st := memory.New()
+		require.NoError(t, st.SaveContract(t.Context(), store.Contract{Consumer: "other", Revision: 1, Terms: []byte(`{"reading":"` + row.rules + `"}`)}))
+		paying, err := consumer.NewLeased(st, consumer.LeasedConfig{
+			Config: consumer.Config{Name: "paying", Key: consumer.NoMessages(), Logger: slog.New(slog.NewTextHandler(&log, nil))}, Recovery: consumer.SafeToRepeat(time.Hour),
+		})
+		require.NoError(t, err)
+		for _, one := range []call{row.first, row.retry} {
+			_, err = paying.Do(t.Context(), consumer.Request{Key: dedup.Key{Scope: dedup.Global, ID: "1"}}, func(ctx context.Context) (store.Answer, error) {
+				request, _ := http.NewRequestWithContext(ctx, http.MethodPost, bank.URL+one.path, strings.NewReader("amount=1"))
+				request.Header.Set("Authorization", "Bearer "+one.token)
+				answer, err := transport.RoundTrip(request)
+				if err == nil {
+					_, err = answer.Body.Close(), io.EOF
+				}
+				return store.Answer{}, err
+			})
+		}
+		if row.refusal != "" {
+			require.ErrorIs(t, err, provider.ErrParametersDiffer, name)
+			require.ErrorContains(t, err, row.refusal, name)
+		}
+		require.Equal(t, row.refusal == "", got.Load() == 2, name)
+		require.Equal(t, row.log != "", strings.Contains(log.String(), `msg="retry `), name)
+		require.Contains(t, log.String(), row.log, name)
+	}
+}

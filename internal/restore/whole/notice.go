@@ -1,0 +1,83 @@
+package whole
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/wrapper"
+	"github.com/oncebox/oncebox/store"
+)
+
+// A service notices a restore that nobody has begun by two signs. Neither is given by a failover that has lost nothing.
+
+// Housed is the role of a store that can tell itself from a dump of itself.
+type Housed interface {
+	// Home returns up to three words: what a dump does not keep, the server's major version, and what only an upgrade of that may change.
+	Home(ctx context.Context) (string, error)
+}
+
+// Positioned is the role of a broker's connection that keeps the positions of consumers outside the store.
+type Positioned interface {
+	// HasReadSince reports whether a group has acked a message after a time. It is false if that is unknown.
+	HasReadSince(ctx context.Context, group, topic string, since time.Time) bool
+}
+
+// homeOf is empty if it is unknown.
+func homeOf(ctx context.Context, st any) string {
+	behind, _ := wrapper.Behind(st)
+	if housed, is := behind.(Housed); is {
+		if home, err := housed.Home(ctx); err == nil {
+			return home
+		}
+	}
+	return ""
+}
+
+func isCopy(was, is string) bool {
+	a, b := strings.Fields(was), strings.Fields(is)
+	return len(a) > 0 && len(b) > 0 && (a[0] != b[0] || len(a) == 3 && len(b) == 3 && a[1] == b[1] && a[2] != b[2])
+}
+
+// vouch records that an operator knows what has happened to the store.
+func (s *State) vouch(ctx context.Context, st any) {
+	s.Home, s.Sign, s.Noticed = homeOf(ctx, st), "", time.Time{}
+}
+
+var errNoNews = errors.New("nothing has changed")
+
+// Notice looks for signs that the store has gone back, stores the first, and returns it. It stays until [Declare] or [End].
+//
+// ahead returns a sign, or nothing. It is to ignore what has happened before the time that it gets.
+func Notice(ctx context.Context, st any, now time.Time, ahead func(since time.Time) string) (sign string, err error) {
+	behind, _ := wrapper.Behind(st)
+	keeper, can := behind.(store.Contracts)
+	if !can || !CanHold(st) {
+		return "", nil
+	}
+	home := homeOf(ctx, st)
+	err = change(ctx, keeper, func(s *State) error {
+		switch sign = s.Sign; {
+		case sign != "":
+			return errNoNews
+		case isCopy(s.Home, home):
+			sign = "it is a copy, as from a dump"
+		default:
+			sign = ahead(s.Until)
+		}
+		if sign != "" {
+			s.Sign, s.Noticed = sign, now
+			return nil
+		}
+		if home == "" || home == s.Home {
+			return errNoNews
+		}
+		s.Home = home
+		return nil
+	})
+	if errors.Is(err, errNoNews) || errors.Is(err, store.ErrNoTables) || errors.Is(err, store.ErrNoRights) {
+		err = nil
+	}
+	return sign, err
+}

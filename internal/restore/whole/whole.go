@@ -1,0 +1,133 @@
+// Package whole keeps a restore as one state of the whole store. A backup does not know the consumers and sagas that were first used
+// after it, so no list of them would do.
+package whole
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/wrapper"
+	"github.com/oncebox/oncebox/store"
+)
+
+// recordName is that of the state among the contracts. No consumer's name begins with a space.
+const recordName = " restore"
+
+// State is what a store keeps of its last restore. It is zero if there was none. Its times are by the store's clock.
+//
+// Invariant: it is stored in JSON.
+type State struct {
+	// Until is the time up to which all records and instances may be missing.
+	Until time.Time `json:"distrusted_until"`
+	// Open means that the replay has not caught up. Ended is when it had, or zero.
+	Open  bool      `json:"open,omitempty"`
+	Ended time.Time `json:"ended,omitzero"`
+	// Home is the last result of [Housed].Home that anybody has vouched for.
+	Home string `json:"home,omitempty"`
+	// Sign says why the store seems to have gone back although no restore was begun, or is empty. Noticed is since when.
+	Sign    string    `json:"sign,omitempty"`
+	Noticed time.Time `json:"noticed,omitzero"`
+
+	// Unreadable means that this role may not read the state, which is then zero.
+	Unreadable bool `json:"-"`
+
+	revision int64
+}
+
+// Doubts reports whether work that began at a time may have been done before the restore. A zero time is an unknown one.
+func (s State) Doubts(began time.Time) bool { return !began.IsZero() && began.Before(s.Until) }
+
+// Replays reports whether the restore was begun with the promise of a replay. Otherwise the store was only distrusted.
+func (s State) Replays() bool { return s.Open || !s.Ended.IsZero() }
+
+// Ageless returns when work may have begun that does not show its age. Until the restore has ended, it may be a retry.
+func (s State) Ageless(arrived time.Time) time.Time {
+	if (s.Open || arrived.Before(s.Ended)) && !arrived.Before(s.Until) {
+		return s.Until.Add(-time.Second)
+	}
+	return arrived
+}
+
+// Load reads the state. It is zero if the store does not show its contracts, also for want of a table or a right.
+func Load(ctx context.Context, st any) (State, error) {
+	behind, _ := wrapper.Behind(st)
+	keeper, can := behind.(store.Contracts)
+	if !can {
+		return State{}, nil
+	}
+	found, err := read(ctx, keeper)
+	if errors.Is(err, store.ErrNoTables) || errors.Is(err, store.ErrNoRights) {
+		return State{Unreadable: errors.Is(err, store.ErrNoRights)}, nil
+	}
+	return found, err
+}
+
+// CanHold reports whether a restore of this store can be open. The others only know up to when they are distrusted.
+func CanHold(st any) bool {
+	behind, _ := wrapper.Behind(st)
+	_, can := behind.(store.Sagas)
+	return can
+}
+
+func read(ctx context.Context, from store.Contracts) (found State, err error) {
+	all, err := from.Contracts(ctx)
+	if i := slices.IndexFunc(all, func(one store.Contract) bool { return one.Consumer == recordName }); err == nil && i >= 0 {
+		found.revision, err = all[i].Revision, json.Unmarshal(all[i].Terms, &found)
+	}
+	if err != nil {
+		return found, fmt.Errorf("read the last restore: %w", err)
+	}
+	return found, nil
+}
+
+// change stores the state that edit leaves, unless that fails.
+func change(ctx context.Context, in store.Contracts, edit func(*State) error) error {
+	for {
+		state, err := read(ctx, in)
+		if err == nil {
+			err = edit(&state)
+		}
+		var terms []byte
+		if err == nil {
+			terms, err = json.Marshal(state)
+		}
+		if err == nil {
+			err = in.SaveContract(ctx, store.Contract{Consumer: recordName, Revision: state.revision + 1, Terms: terms})
+		}
+		if !errors.Is(err, store.ErrConflict) {
+			return err
+		}
+	}
+}
+
+// Declare distrusts all leased consumers and sagas up to a time, unless a later one is stored. If open is set, what becomes due is held
+// until [End]. A running process may have read its [Watch] already. The errors include [store.ErrNoTables] and [store.ErrNoRights].
+func Declare(ctx context.Context, in store.Contracts, until time.Time, open bool) error {
+	return change(ctx, in, func(s *State) error {
+		s.vouch(ctx, in)
+		if s.Open = s.Open || open; until.After(s.Until) {
+			s.Until = until
+		}
+		return nil
+	})
+}
+
+// ErrNotOpen means that there is no restore to end.
+var ErrNotOpen = errors.New("no restore is under way")
+
+// End lets all that was held go on, and dismisses a sign of [Notice]. Without either, it returns [ErrNotOpen].
+func End(ctx context.Context, in store.Contracts, now time.Time) error {
+	return change(ctx, in, func(s *State) error {
+		if !s.Open && s.Sign == "" {
+			return ErrNotOpen
+		}
+		if s.vouch(ctx, in); s.Open {
+			s.Open, s.Ended = false, now
+		}
+		return nil
+	})
+}

@@ -1,0 +1,40 @@
+package outbox
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/store"
+)
+
+// A backup may hold messages that were published after it, and a broker stamps each anew. So after a restore the relay says how old
+// they may be. It also leaves delayed messages alone until the replay has caught up, which may cancel them.
+
+// dated returns the messages with an origin in each that lacks one, and may have been sent before the last restore. The argument is
+// not changed, since it may be parked.
+func (r *Relay) dated(ctx context.Context, messages []store.Outgoing) ([]store.Outgoing, error) {
+	state, err := r.restores.Held(ctx, r.store)
+	if state.Unreadable && !r.warnedOfGrants.Swap(true) {
+		r.config.Logger.WarnContext(ctx, "relay can't read whether its database was restored", "risk", "after a restore, old messages would pass for new ones",
+			"next", "apply `oncebox migrate grants --for relay` again")
+	}
+	if err != nil || state.Until.IsZero() {
+		return messages, err
+	}
+	messages = slices.Clone(messages)
+	for i, one := range messages {
+		if at := state.Ageless(one.At.Add(-time.Microsecond)); state.Doubts(at) && restore.DateOf(one.Headers).IsZero() {
+			messages[i].Headers = restore.Dated(maps.Clone(one.Headers), at)
+		}
+	}
+	return messages, nil
+}
+
+// holdsDelayed reports whether delayed messages must wait although they are due.
+func (r *Relay) holdsDelayed(ctx context.Context) (bool, error) {
+	state, err := r.restores.Held(ctx, r.store)
+	return state.Open, err
+}

@@ -1,0 +1,51 @@
+package oncebox
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/internal/restore/whole"
+)
+
+// noticeRestore says if the database seems to have gone back although no restore was begun. It must come before this process gives a sign
+// of life. The service starts in any case, since a database that was moved looks the same.
+func (r *run) noticeRestore(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	now, err := r.db.store.Now(ctx)
+	var sign string
+	if err == nil {
+		sign, err = whole.Notice(ctx, r.db.store, now, func(since time.Time) string { return r.readAhead(ctx, since) })
+	}
+	if sign != "" {
+		r.config.Logger.ErrorContext(ctx, "the database seems to have gone back, and no restore was begun: payments may be made again", "sign", sign,
+			"next", "stop the services, and run `oncebox restore begin`; if nothing was lost, run `oncebox restore end`")
+	} else if err != nil {
+		r.config.Logger.DebugContext(ctx, "service can't look for signs of a restore", "error", err)
+	}
+}
+
+// positionsWithin bounds the delay of a start by a broker that does not answer.
+const positionsWithin = 3 * time.Second
+
+// readAhead names a consumer that has acked a message after its last process has ended, as the database knows it.
+func (r *run) readAhead(ctx context.Context, restored time.Time) (sign string) {
+	positions, can := r.broker.(whole.Positioned)
+	if !can {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, positionsWithin)
+	defer cancel()
+	ranUntil, _ := r.contracts.RanUntil(ctx) // the start reports an outage
+	for _, one := range r.wired {
+		if one.settings.sameGroup { // the services of other databases move its position too
+			continue
+		}
+		if until, known := ranUntil[one.name]; known && positions.HasReadSince(ctx, one.settings.Group, one.topic, restore.Later(until, restored)) {
+			return fmt.Sprintf("consumer %q has acked messages after its last sign of life here", one.name)
+		}
+	}
+	return ""
+}
