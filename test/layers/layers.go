@@ -55,6 +55,7 @@ var layers = []*layer{
 	{
 		name: "postgres", servers: "postgres nats", programs: []programs.Program{programs.PgBouncer, programs.Git},
 		packages: `store/postgres shards test/random/differential test/random/rig test/random/histories/... test/random/calls test/random/sagas
+			test/random/restores
 			test/service/handlers test/libraries/databases/... test/libraries/appending test/faults/failover test/measure/growth`,
 		subjects: "store/postgres/... migrations " + ofEveryStore,
 	},
@@ -137,6 +138,7 @@ var writtenFor = map[string]map[string]string{
 	"outbox":                {"test/random/order": "Test", "test/e2e": "TestOutbox_ TestRelay_ TestJetStream_ TestSinks_ TestKafkaExactlyOnce_"},
 	"saga":                  {"test/faults/crash": "TestSaga_[^O]", "test/random/calls": "Test", "test/random/histories/upgrades": "Test"},
 	"internal/sagas/...":    {"test/random/sagas": "Test", "test/service": "TestCommand_ TestCompensation_"},
+	"internal/restore/...":  {"test/random/restores": "Test", "test/service": "TestRestore_"},
 	"console":               {"test/operations/console": "Test", "cmd/oncebox": "TestConsole_"},
 	"metrics":               {"test/operations/monitoring": "Test"},
 	"internal/triage":       {"test/operations/monitoring": "Test", "test/operations/session": "Test", "cmd/oncebox": "Test"},
@@ -182,7 +184,7 @@ var shortForms = map[string]string{
 
 	// These wait for a change of their own, of their subject, or of what they read. `make vet` compiles them.
 	"test/env": "", "test/kit/browser": "", "test/faults/cluster": "", "test/faults/surroundings": "", "test/operations/session": "",
-	"test/compat/layouts": "", "examples/dynamodb": "",
+	"test/compat/layouts": "", "test/random/restores": "", "examples/dynamodb": "",
 	"test/measure/bench": "", "test/measure/sinks": "", "test/measure/console": "", "test/measure/growth": "", "test/measure/sweep": "",
 	"test/measure/stores": "", "test/measure/peers/consume": "", "test/measure/peers/flow": "", "test/measure/peers/relay": "",
 	"test/measure/peers/saga": "",

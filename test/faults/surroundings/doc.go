@@ -14,6 +14,7 @@
 //	service.go  a service as a team would write it
 //	books.go    what has become of the orders
 //	restore.go  a dump is restored, and the payments since then are asked for again
+//	manual.go   the same for a whole shop, by the manual's procedure
 //	till.go     the ways in which those are made
 //
 // Run it by `make surroundings`.

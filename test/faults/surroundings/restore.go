@@ -18,12 +18,14 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-const lateRestore = "restore-late"
+const lateRestore, wholeRestore = "restore-late", "restore-whole"
 
-// In the first scene only the provider's keys protect. In the second it has forgotten them, and an operator steps in.
+// In the first scene only the provider's keys protect. In the second it has forgotten them, and an operator decides each payment with
+// the means of earlier releases. In the third the operator follows the manual.
 var restores = []scene{
 	{name: "restore", what: "a dump is restored; payments are replayed"},
 	{name: lateRestore, what: "the same after the provider's window"},
+	{name: wholeRestore, what: "the same for 200 payments, by five commands"},
 }
 
 // playRestore pays for orders before and after a dump, restores it in another cluster, and asks for all of them again.

@@ -9,7 +9,7 @@ import (
 
 func TestSurroundings_ARestoreChargesNothingTwice(t *testing.T) {
 	var out bytes.Buffer
-	err := run(t.Context(), []string{"-only", "restore,restore-late"}, &out)
+	err := run(t.Context(), []string{"-only", "restore,restore-late,restore-whole"}, &out)
 	t.Log(&out)
 	require.NoError(t, err)
 }

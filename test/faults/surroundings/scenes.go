@@ -60,6 +60,9 @@ const patience = 3 * time.Minute
 func (one scene) play(ctx context.Context, s settings) (found result, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, patience+s.Lasts, fmt.Errorf("it takes more than %v", patience))
 	defer cancel()
+	if one.name == wholeRestore {
+		return playProcedure(ctx)
+	}
 	if one.trouble == nil {
 		return playRestore(ctx, one.name == lateRestore)
 	}

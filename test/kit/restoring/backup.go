@@ -1,0 +1,176 @@
+package restoring
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/oncebox/oncebox/internal/deadline"
+)
+
+const listTables = `SELECT oid::regclass::text FROM pg_class WHERE relkind = 'r' AND relnamespace::regnamespace::text IN ('public', 'oncebox')`
+
+// Snapshot is a [Stage].Backup that reads all tables in one transaction, and later puts their rows back. It costs a tenth of a dump.
+func Snapshot(ctx context.Context, address string) (restore func(context.Context) (string, error), err error) {
+	rows, sequences := make(map[string]*bytes.Buffer), ""
+	err = inTransaction(ctx, address, func(tx pgx.Tx, tables []string) error {
+		for _, name := range tables {
+			rows[name] = new(bytes.Buffer)
+			if _, err := tx.Conn().PgConn().CopyTo(ctx, rows[name], "COPY "+name+" TO STDOUT"); err != nil {
+				return err
+			}
+		}
+		return tx.QueryRow(ctx, `SELECT string_agg(format('SELECT setval(%L, %s, %L);', format('%I.%I', schemaname, sequencename),
+			coalesce(last_value, start_value), last_value IS NOT NULL), '') FROM pg_sequences`).Scan(&sequences)
+	})
+	return func(ctx context.Context) (string, error) {
+		return address, inTransaction(ctx, address, func(tx pgx.Tx, tables []string) error {
+			if _, err := tx.Exec(ctx, "SET LOCAL session_replication_role = replica;"+sequences); err != nil {
+				return err
+			}
+			for _, name := range tables {
+				_, err := tx.Exec(ctx, "DELETE FROM ONLY "+name)
+				if kept := rows[name]; err == nil && kept != nil && kept.Len() > 0 {
+					_, err = tx.Conn().PgConn().CopyFrom(ctx, kept, "COPY "+name+" FROM STDIN")
+				}
+				if err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}, err
+}
+
+// inTransaction locks all tables before it takes its snapshot, as pg_dump must: TRUNCATE does not respect one.
+func inTransaction(ctx context.Context, address string, use func(tx pgx.Tx, tables []string) error) error {
+	conn, err := pgx.Connect(ctx, address)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close(ctx) }()
+	found, _ := conn.Query(ctx, listTables)
+	tables, err := pgx.CollectRows(found, pgx.RowTo[string])
+	if err != nil {
+		return err
+	}
+	return pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{IsoLevel: pgx.RepeatableRead}, func(tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, "LOCK "+strings.Join(tables, ", ")+" IN ACCESS SHARE MODE"); err != nil {
+			return err
+		}
+		return use(tx, tables)
+	})
+}
+
+// topics are all that a history uses.
+var topics = []string{string(ByMessage), string(ByDelay), string(BySaga), string(ByPurchase), "due", "answers", "stock", "parcels"}
+
+// rewind deletes the durables of the restored database, as the manual says.
+func (h *history) rewind(ctx context.Context) error {
+	for _, topic := range topics {
+		stream, err := h.js.Stream(ctx, h.topic(topic))
+		if err != nil {
+			return err
+		}
+		var names []string
+		for one := range stream.ListConsumers(ctx).Info() {
+			if one.Config.Durable != "" {
+				names = append(names, one.Name)
+			}
+		}
+		for _, name := range names {
+			if !h.DepotApart || !strings.HasPrefix(name, "depot-") {
+				err = errors.Join(err, stream.DeleteConsumer(ctx, name))
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (h *history) dropStreams(ctx context.Context) {
+	for _, topic := range topics {
+		_ = h.js.DeleteStream(context.WithoutCancel(ctx), h.topic(topic)) // it may not have been made
+	}
+}
+
+// awaitQuiet returns when no message is on its way, and no saga can go on. With delays, it also waits for delayed messages.
+func (h *history) awaitQuiet(ctx context.Context, delays bool) error {
+	ctx, cancel := context.WithTimeout(ctx, h.Patience)
+	defer cancel()
+	for before := int64(-1); deadline.Sleep(ctx, 400*time.Millisecond); {
+		sent, busy, err := h.traffic(ctx, delays)
+		switch {
+		case err != nil && ctx.Err() == nil:
+			return err
+		case busy != "" || err != nil:
+			before = -1
+		case sent == before:
+			return nil
+		default:
+			before = sent
+		}
+	}
+	_, busy, _ := h.traffic(context.WithoutCancel(ctx), delays)
+	return fmt.Errorf("%w: %s", errRestless, busy)
+}
+
+var errRestless = errors.New("the work does not end")
+
+// traffic returns how many messages were ever sent, and names something that is busy.
+func (h *history) traffic(ctx context.Context, delays bool) (sent int64, busy string, err error) {
+	for _, pool := range []*pgxpool.Pool{h.pool, h.depot} {
+		if pool != nil && err == nil && busy == "" {
+			err = pool.QueryRow(ctx, whatIsBusy, delays).Scan(&busy)
+		}
+	}
+	for i := 0; i < len(topics) && err == nil && busy == ""; i++ {
+		var count int64
+		var unread string
+		count, unread, err = h.backlog(ctx, h.topic(topics[i]))
+		if sent += count; unread != "" {
+			busy = "topic " + topics[i] + ": " + unread
+		}
+	}
+	return sent, busy, err
+}
+
+// whatIsBusy asks the tables, since the store's own reports cost more than the shop.
+const whatIsBusy = `SELECT CASE
+	WHEN EXISTS (SELECT FROM oncebox.saga WHERE status IN ('RUNNING', 'COMPENSATING') AND command <> 'awaited' AND attempts = 0) THEN 'a saga'
+	WHEN $1 AND EXISTS (SELECT FROM oncebox.outbox_delayed) THEN 'a delay'
+	WHEN EXISTS (SELECT FROM oncebox.outbox JOIN oncebox.outbox_position USING (bucket) WHERE NOT pg_visible_in_snapshot(xid, prev)
+		AND NOT coalesce(pg_visible_in_snapshot(xid, cur) AND outbox.id <= last_id, false)) THEN 'the outbox'
+	ELSE '' END`
+
+// backlog returns how many messages a topic has, and the position of a reader that is behind.
+func (h *history) backlog(ctx context.Context, topic string) (count int64, behind string, err error) {
+	if !h.OnNATS {
+		err = h.pool.QueryRow(ctx, `SELECT count(*), coalesce(min("offset"::text) FILTER (WHERE NOT EXISTS (
+			SELECT FROM "watermill_offsets_`+topic+`" WHERE (last_processed_transaction_id, offset_acked) >= (transaction_id, "offset")
+		)), '') FROM "watermill_`+topic+`"`).Scan(&count, &behind)
+		return count, behind, err
+	}
+	stream, err := h.js.Stream(ctx, topic)
+	if err != nil {
+		return 0, "", err
+	}
+	state, durables := stream.CachedInfo().State, stream.ListConsumers(ctx)
+	for one := range durables.Info() {
+		if one.Config.Durable == "" { // a sink's, which looks for first copies
+			continue
+		}
+		if one.Delivered.Stream < state.LastSeq || one.NumAckPending > 0 && one.Name != "answers" { // an early answer waits in its lane
+			behind = fmt.Sprintf("%d of %d delivered, %d unacked, %d pulls wait", one.Delivered.Stream, state.LastSeq, one.NumAckPending, one.NumWaiting)
+		}
+	}
+	return int64(state.Msgs), behind, durables.Err()
+}
