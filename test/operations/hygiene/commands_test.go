@@ -41,7 +41,7 @@ func (f found) lines(export string) []line {
 		{"stuck", ""}, {"doctor", ""}, {"top --once --every 100ms", ""}, {"migrate status", ""}, {"migrate up", ""}, {"migrate print", ""}, {"migrate grants --role billing", ""},
 		{"keys id" + of, f.billed.ID}, {"keys assess", f.billed.ID + "\norder-1"}, {"keys vet", f.billed.ID + "\ncreated_at"},
 		{"claims show" + of, f.billed.ID}, {"claims forget --dry-run" + of, f.billed.ID}, {"claims forget --why again" + of, f.billed.ID},
-		{"claims distrust --dry-run --consumer billing", ""},
+		{"claims distrust --dry-run --consumer billing", ""}, {"restore begin --dry-run", ""}, {"restore end --dry-run", ""},
 		{"dead causes", ""}, {"dead book --dry-run", ""}, {"story " + f.paid.ClaimID.String(), ""}, {"records repeat --dry-run " + id(0) + version(0), ""},
 		{"resend --dry-run", ""}, {"dead list --reasons", ""}, {"dead show " + f.letter, ""}, {"dead redrive --dry-run --consumer billing", ""},
 		{"dead redrive --anyway --why mended --consumer billing", ""}, {"dead drop --why old --consumer payments", ""},
