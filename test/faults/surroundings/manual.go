@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -64,7 +65,7 @@ func playProcedure(ctx context.Context) (found result, err error) {
 	case err != nil:
 		return found, err
 	case ended.Stalled != "" || ended.Commands > mostCommands:
-		return found, fmt.Errorf("after %d commands: %s\n%s", ended.Commands, ended.Faults(), ended.Log)
+		return found, fmt.Errorf("after %d commands %q: %s", ended.Commands, regexp.MustCompile(`(?m)^\$ oncebox \w+ \S+`).FindAllString(ended.Log, -1), ended.Faults())
 	}
 	return result{orders: ended.Payments, lost: len(ended.Vanished) + len(ended.Undone), doubled: len(ended.Doubled), back: time.Since(over)}, nil
 }

@@ -146,6 +146,9 @@ func (h *history) traffic(ctx context.Context, delays bool) (sent int64, busy st
 // whatIsBusy asks the tables, since the store's own reports cost more than the shop.
 const whatIsBusy = `SELECT CASE
 	WHEN EXISTS (SELECT FROM oncebox.saga WHERE status IN ('RUNNING', 'COMPENSATING') AND command <> 'awaited' AND attempts = 0) THEN 'a saga'
+	WHEN (SELECT count(*) FROM oncebox.saga WHERE status = 'UNKNOWN' AND command <> 'awaited') > (SELECT count(*) FROM oncebox.idempotency_store
+		WHERE failure_class = 'indeterminate' AND status = 'FAILED' AND consumer IN (SELECT id FROM oncebox.consumer WHERE name = 'steps'))
+		THEN 'a saga whose record is decided'
 	WHEN $1 AND EXISTS (SELECT FROM oncebox.outbox_delayed) THEN 'a delay'
 	WHEN EXISTS (SELECT FROM oncebox.outbox JOIN oncebox.outbox_position USING (bucket) WHERE NOT pg_visible_in_snapshot(xid, prev)
 		AND NOT coalesce(pg_visible_in_snapshot(xid, cur) AND outbox.id <= last_id, false)) THEN 'the outbox'
