@@ -28,6 +28,7 @@ type ofBothStores interface {
 	Encrypts() bool
 	Wake()
 	WakeNow(ctx context.Context) error
+	Home(ctx context.Context) (string, error)
 	Restored(ctx context.Context) (bool, error)
 	SplitOutbox(ctx context.Context, order store.Order, promoted time.Time) error
 
