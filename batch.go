@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"sync/atomic"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/store"
 )
@@ -24,7 +26,7 @@ import (
 // To [Publish] an event, pass the context of the message that has caused it; see [ContextOf]. If a consumer has several
 // types, add each with HandleAll: a handler is then called for each stretch of its type. Middleware is refused.
 func HandleAll[T, Tx any](s *Service[Tx], name, topic string, handle func(ctx context.Context, tx Tx, messages []T) error) {
-	s.subscribe(name, topic, nil, handle == nil, handler{of: reflect.TypeFor[T](), runAll: func(ctx context.Context, values []reflect.Value) error {
+	s.subscribe(name, topic, nil, handle == nil, handler{of: reflect.TypeFor[T](), runAll: func(ctx context.Context, inside scope, values []reflect.Value) error {
 		tx, err := s.txFrom(ctx)
 		if err != nil {
 			return err
@@ -33,21 +35,52 @@ func HandleAll[T, Tx any](s *Service[Tx], name, topic string, handle func(ctx co
 		for i, value := range values {
 			all[i] = msgtype.As[T](value)
 		}
-		return handle(ctx, tx, all)
+		of := inside.batch
+		of.isInPlace = func(i int) bool { return s.types.IsStill(all[i], values[i], of.ownKey) }
+		if err = handle(inside.in(ctx), tx, all); of.doubtful.Load() {
+			return errReordered
+		}
+		return err
 	}})
+}
+
+// batch is the messages of one call of a handler of [HandleAll].
+type batch struct {
+	messages []*message.Message
+	// ownKey means that their keys are not from their type.
+	ownKey bool
+	// isInPlace reports whether the handler's slice still has a message at its index.
+	isInPlace func(i int) bool
+	// doubtful means that [ContextOf] was given an index at which it has not. Some handlers then mean the old index, and some the new.
+	doubtful atomic.Bool
+}
+
+var errReordered = &engine.SinglesError{
+	Why:    "the handler calls ContextOf after it has sorted or filtered its slice, so an event could go to another message",
+	Advice: "publish before you sort or filter, or change a copy and keep each message's index",
 }
 
 // ContextOf returns the context of one message in a handler of [HandleAll], for [Publish], [MessageFrom] and sagas. i is its
 // index as the handler got it. An event then has the same ID, trace and correlation ID in whatever batch its message comes.
 // The result has none of the values and deadlines that the handler has added to ctx.
 //
+// If the handler has moved another message to that index, the call of the handler is rolled back, and messages come one by one for a
+// minute. That is logged, and uses up no attempt.
+//
 // It panics if i is out of range, or if ctx is not from such a handler.
 func ContextOf(ctx context.Context, i int) context.Context {
 	inside, _ := ctx.Value(scopeKey{}).(scope)
-	if i < 0 || i >= len(inside.batch) {
-		panic(fmt.Sprintf("oncebox.ContextOf: the context has %d messages from HandleAll, and none with index %d", len(inside.batch), i))
+	of := inside.batch
+	if of == nil {
+		of = new(batch)
 	}
-	inside.message = inside.batch[i]
+	if i < 0 || i >= len(of.messages) {
+		panic(fmt.Sprintf("oncebox.ContextOf: the context has %d messages from HandleAll, and none with index %d", len(of.messages), i))
+	}
+	if len(of.messages) > 1 && !of.isInPlace(i) {
+		of.doubtful.Store(true)
+	}
+	inside.message = of.messages[i]
 	return inside.in(inside.message.Context())
 }
 
@@ -84,14 +117,18 @@ func (w *wired) handleAll(ctx context.Context, messages []*message.Message) erro
 		if i+1 < len(handlers) && handlers[i+1] == index {
 			continue
 		}
-		inside := w.scope
-		inside.batch = messages[from : i+1]
-		if err := w.handlers[index].runAll(inside.in(ctx), values[from:i+1]); err != nil {
+		if err := w.handlers[index].runAll(ctx, w.scopeOf(messages[from:i+1]), values[from:i+1]); err != nil {
 			return err
 		}
 		from = i + 1
 	}
 	return nil
+}
+
+func (w *wired) scopeOf(messages []*message.Message) scope {
+	inside := w.scope
+	inside.batch = &batch{messages: messages, ownKey: w.ownKey}
+	return inside
 }
 
 // batchHandler returns the router's handler for a consumer with [HandleAll]. Only a message that comes alone has its

@@ -62,6 +62,8 @@ type database struct {
 	backend preparer
 	// onConn calls use with a connection of pgx, or fails with errNoPgx.
 	onConn func(ctx context.Context, use func(*pgx.Conn) error) error
+	// ask reads one text, with any driver.
+	ask func(ctx context.Context, query string, into *string) error
 }
 
 var errNoPgx = errors.New("the driver is not pgx")
@@ -125,7 +127,10 @@ func openPool(pool *pgxpool.Pool, config postgres.Config, service Config) (datab
 	config = forService(config, service)
 	config.Namespace = cmp.Or(config.Namespace, namespace.Of(pool).Name) // also for the pools of apart
 	st, err := postgres.New(pool, config)
-	return database{store: st, config: config, pool: pool, onConn: func(ctx context.Context, use func(*pgx.Conn) error) error {
+	ask := func(ctx context.Context, query string, into *string) error {
+		return pool.QueryRow(ctx, query).Scan(into)
+	}
+	return database{store: st, config: config, pool: pool, ask: ask, onConn: func(ctx context.Context, use func(*pgx.Conn) error) error {
 		return pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return use(conn.Conn()) })
 	}}, err
 }
@@ -145,7 +150,10 @@ func SQL(db *sql.DB, config postgres.Config) Database[*sql.Tx] {
 func openSQL(db *sql.DB, config postgres.Config, service Config) (database, error) {
 	config = forService(config, service)
 	st, err := postgres.NewSQL(db, config)
-	return database{store: st, config: config, onConn: func(ctx context.Context, use func(*pgx.Conn) error) error {
+	ask := func(ctx context.Context, query string, into *string) error {
+		return db.QueryRowContext(ctx, query).Scan(into)
+	}
+	return database{store: st, config: config, ask: ask, onConn: func(ctx context.Context, use func(*pgx.Conn) error) error {
 		conn, err := db.Conn(ctx)
 		if err != nil {
 			return err
@@ -287,10 +295,11 @@ const flowVersion = 10
 // apartConnections is enough for the console.
 const apartConnections = 2
 
-// apart returns a store whose queries take no connection from handlers, where the driver allows that.
-func (d database) apart() (_ roles, release func(), err error) {
+// apart returns a store whose queries take no connection from handlers, where the driver allows that. Its pool is nil otherwise, and
+// must be closed.
+func (d database) apart() (roles, *pgxpool.Pool, error) {
 	if d.pool == nil {
-		return d.store, func() {}, nil
+		return d.store, nil, nil
 	}
 	config := d.pool.Config()
 	config.MaxConns, config.MinConns, config.MinIdleConns = apartConnections, 0, 0
@@ -299,5 +308,5 @@ func (d database) apart() (_ roles, release func(), err error) {
 		return nil, nil, err
 	}
 	st, err := postgres.New(pool, d.config)
-	return st, pool.Close, err
+	return st, pool, err
 }

@@ -91,7 +91,7 @@ type handler struct {
 	of  reflect.Type
 	run func(ctx context.Context, value reflect.Value) error
 	// runAll is set in place of run, if it takes a batch.
-	runAll func(ctx context.Context, values []reflect.Value) error
+	runAll func(ctx context.Context, inside scope, values []reflect.Value) error
 	// book is nil unless it is leased, and writes in a transaction too.
 	book  booker
 	takes intake
@@ -281,8 +281,8 @@ func (c *core) settingsOf(name string, recovery *consumer.Recovery) (*Settings, 
 // scope is what a context knows of the service and the handler that it belongs to.
 type scope struct {
 	of      *core
-	message *message.Message   // nil outside a handler, and for a whole batch
-	batch   []*message.Message // nil outside a handler of HandleAll
+	message *message.Message // nil outside a handler, and for a whole batch
+	batch   *batch           // nil outside a handler of HandleAll
 	outbox  outbox.Config
 	// locksOrder locks the key of each message with an order tag.
 	locksOrder bool

@@ -127,11 +127,13 @@ func (m *monitor) addConsole(db database, config Config) error {
 	if len(settings.Hosts) == 0 && isLoopback(config.Listen) { // against DNS rebinding
 		settings.Hosts = []string{"localhost", "127.0.0.1", "::1"}
 	}
-	st, release, err := db.apart()
+	st, pool, err := db.apart()
 	if err != nil {
 		return mistake.Within("Console", err)
 	}
-	m.closers = append(m.closers, release)
+	if pool != nil {
+		m.closers = append(m.closers, pool.Close)
+	}
 	pages, err := console.NewFor(st, settings)
 	if err != nil {
 		return err

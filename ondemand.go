@@ -5,14 +5,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgxpool"
+
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/destination"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/metered"
 	"github.com/oncebox/oncebox/internal/ondemand"
+	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/outbox"
@@ -65,19 +70,25 @@ type function struct {
 	appended <-chan struct{}
 	// When it last renewed its contracts and looked at needs: by the wall clock, which goes on while a process is frozen.
 	renewed, looked time.Time
+	// restored is up to when the store was distrusted at the start.
+	restored time.Time
 }
 
+func (f *function) Logger() *slog.Logger { return f.config.Logger }
+
 func (f *function) Call(ctx context.Context, deliver func(context.Context) error) error {
+	defer f.rest(ctx)
 	return f.call(ctx, metered.WithMessages, deliver)
 }
 
 func (f *function) call(ctx context.Context, kind metered.Work, deliver func(context.Context) error) error {
 	ctx = scope{of: f.core}.in(ctx)
+	f.stopAfterRestore(ctx)
 	r, err := f.start(ctx)
 	if err != nil {
 		return fmt.Errorf("the service can't start:\n%w", err)
 	}
-	if len(r.wired) > 0 && time.Since(f.renewed) >= contract.RenewEvery {
+	if len(r.wired) > 0 && f.isDue() {
 		f.renewed = time.Now().Round(0)
 		renewing, cancel := shareOf(ctx, 0.25)
 		r.contracts.RenewOnce(renewing)
@@ -92,6 +103,53 @@ func (f *function) call(ctx context.Context, kind metered.Work, deliver func(con
 		return work(ctx)
 	}
 	return metered.RunAround(ctx, r.relay, kind, work)
+}
+
+// isDue reports whether the function has not looked at its store's contracts for a while.
+func (f *function) isDue() bool { return time.Since(f.renewed) >= contract.RenewEvery }
+
+// stopAfterRestore has the next start read the state of a restore. A service is stopped for one, and a frozen instance can't be.
+func (f *function) stopAfterRestore(ctx context.Context) {
+	r := f.running.Load()
+	if r == nil || len(r.wired) > 0 && !f.isDue() {
+		return
+	}
+	ctx, cancel := shareOf(ctx, 0.25)
+	defer cancel()
+	if state, err := whole.Load(ctx, f.db.store); err == nil && !state.Until.Equal(f.restored) {
+		f.running.Store(nil)
+		if r.disconnect(); r.router != nil {
+			_ = r.router.Close() // no handler runs
+		}
+	}
+}
+
+// idleInFunction is how many connections an instance keeps while it is frozen. Lambda may keep hundreds of instances.
+const idleInFunction = 2
+
+// rest closes the connections that a call has needed beyond those.
+func (f *function) rest(ctx context.Context) {
+	if pool := f.db.pool; pool != nil {
+		closeIdle(ctx, pool, max(idleInFunction, int(pool.Config().MinConns)))
+	}
+	if r := f.running.Load(); r != nil && r.apart != nil {
+		closeIdle(ctx, r.apart, 0)
+	}
+}
+
+func closeIdle(ctx context.Context, pool *pgxpool.Pool, but int) {
+	if int(pool.Stat().TotalConns()) <= but {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	for _, conn := range pool.AcquireAllIdle(ctx) {
+		if int(pool.Stat().TotalConns()) <= but {
+			conn.Release()
+		} else {
+			_ = conn.Hijack().Close(ctx) // it is closed in any case
+		}
+	}
 }
 
 // noteFirsts tells the contracts of types whose first message has come in this call.
@@ -118,10 +176,18 @@ func (f *function) wakeRelays(ctx context.Context) {
 }
 
 func (f *function) Tend(ctx context.Context) error {
+	defer f.rest(ctx)
 	if err := f.call(ctx, metered.Scheduled, func(context.Context) error { return nil }); err != nil {
 		return err
 	}
 	r := f.running.Load()
+	if r.relay != nil {
+		noting, cancel := shareOf(ctx, 0.25)
+		if err := destination.NoteCall(noting, f.db.store); err != nil {
+			f.config.Logger.DebugContext(ctx, "the scheduled call can't be recorded", "error", err)
+		}
+		cancel()
+	}
 	if f.config.LookEvery >= 0 && time.Since(f.looked) >= f.config.LookEvery {
 		f.looked = time.Now().Round(0)
 		looking, cancel := shareOf(ctx, 0.25)
@@ -160,9 +226,16 @@ func (f *function) start(ctx context.Context) (*run, error) {
 	err := r.check(ctx, nil)
 	if err == nil {
 		r.expectEvents()
+		r.noticeRestore(ctx)
 		err = r.contracts.SignAll(ctx)
 	}
 	if err == nil {
+		var state whole.State
+		state, err = whole.Load(ctx, f.db.store)
+		f.restored = state.Until
+	}
+	if err == nil {
+		r.lockOrder()
 		err = r.subscribe(ctx)
 	}
 	if err == nil {
@@ -176,7 +249,7 @@ func (f *function) start(ctx context.Context) (*run, error) {
 		go func() { _ = r.router.Run(lasting) }() // it can't fail, since its subscriptions exist
 		<-r.router.Running()
 	}
-	if st, has := f.db.store.(store.Outbox); has && r.relay != nil {
+	if st, has := f.db.store.(store.Outbox); has && r.relay != nil && f.appended == nil {
 		f.appended, _ = st.Appended() // for as long as the process lives
 	}
 	f.renewed = time.Now().Round(0)

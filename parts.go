@@ -3,6 +3,7 @@ package oncebox
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"net/http"
@@ -41,6 +42,7 @@ func AddJob[Tx any](s *Service[Tx], config jobs.Config, run func(ctx context.Con
 		})
 		return
 	}
+	s.add(func() error { s.levels[config.Name] = sql.LevelDefault; return nil })
 	config.Transactional, config.Do = true, func(ctx context.Context, at time.Time) error {
 		return s.inTx(ctx, func(tx Tx) error { return run(ctx, tx, at) })
 	}
@@ -99,6 +101,9 @@ func (s *Service[Tx]) addGuard(what string, open func(consumer.LeasedStore, http
 		config.Logger, config.Tracer = cmp.Or(config.Logger, s.config.Logger), cmp.Or(config.Tracer, s.config.Tracer)
 		config.OnEvent, config.OnAnswer = both(s.monitor.consumer, config.OnEvent), both(s.monitor.request, config.OnAnswer)
 		s.others = append(s.others, config.Name)
+		if what == "endpoint" {
+			s.levels[config.Name] = config.Isolation
+		}
 		guard, err := open(s.db.store, config)
 		if err = reasons(err); missing {
 			err = errors.Join(err, errors.New("its handler is nil"))
@@ -124,8 +129,9 @@ func (c *core) scoped(next http.Handler) http.Handler {
 	})
 }
 
-// Serve makes Run serve plain HTTP at an address such as "localhost:8000". At shutdown, requests get 10 s to end before
-// the relay stops. For TLS or other settings, run a server of your own with [Service.Go].
+// Serve makes Run serve plain HTTP at an address such as "localhost:8000". A client is cut off if it sends nothing of a body, or takes
+// nothing of an answer, for 30 s. The body for an endpoint, a guard or a webhook must also come at 500 bytes a second. At shutdown,
+// requests get 10 s to end before the relay stops. For TLS or other settings, run a server of your own with [Service.Go].
 func (s *Service[Tx]) Serve(address string, handler http.Handler) {
 	s.add(func() error {
 		if address == "" || handler == nil {

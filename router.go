@@ -29,7 +29,7 @@ func (r *run) newRouter() (err error) {
 	if len(r.wired) == 0 {
 		return nil
 	}
-	if r.contracts.Apart, r.release, err = r.db.apart(); err != nil {
+	if r.contracts.Apart, r.apart, err = r.db.apart(); err != nil {
 		return mistake.Within("database", err)
 	}
 	logger := failures{to: r.config.Logger, tally: new(logs.Tally)}

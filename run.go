@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/broker"
@@ -87,7 +88,7 @@ type run struct {
 	*core
 	wired     []*wired
 	contracts deployment.Deployment
-	release   func() // closes the connections of contracts
+	apart     *pgxpool.Pool // has the connections of contracts
 	source    broker.Broker
 	broker    broker.Connection // to source
 	awaited   sync.Map          // the servers of which the log says that they are not up
@@ -199,8 +200,8 @@ func (r *run) disconnect() {
 			_ = one.Close() // its server may have done that
 		}
 	}
-	if r.release != nil {
-		r.release()
+	if r.apart != nil {
+		r.apart.Close()
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/patient"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 )
 
@@ -59,7 +60,7 @@ func (r *run) serve(ctx context.Context, listener net.Listener, handler http.Han
 		ErrorLog: slog.NewLogLogger(r.config.Logger.Handler(), slog.LevelWarn),
 	}
 	ended := make(chan error, 1)
-	go func() { ended <- server.Serve(listener) }()
+	go func() { ended <- patient.Serve(server, listener) }()
 	select {
 	case err := <-ended:
 		return fmt.Errorf("serve %s: %w", listener.Addr(), err)

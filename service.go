@@ -3,6 +3,7 @@ package oncebox
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"log/slog"
 	"sync"
@@ -98,9 +99,10 @@ type core struct {
 	wrong     []error
 	consumers []*subscriber
 	edits     []edit
-	hooks     *hooks   // nil without processors of package cqrs, whose consumers are not known in advance
-	performs  []string // the names of performers
-	others    []string // those of jobs, webhooks and guards
+	hooks     *hooks                        // nil without processors of package cqrs, whose consumers are not known in advance
+	performs  []string                      // the names of performers
+	others    []string                      // those of jobs, webhooks and guards
+	levels    map[string]sql.IsolationLevel // of the endpoints and jobs that have a transaction
 	sagas     []saga.Runnable
 	sagaFacts []sagaFacts // one for each of sagas
 	wrongSaga bool        // one is missing from sagas
@@ -115,6 +117,7 @@ func New[Tx any](db Database[Tx], config Config) *Service[Tx] {
 	s.asFunction = ondemand.HandleOf(s.becomeFunction)
 	s.forTests = rehearsal.HandleOf(s.takeApart)
 	config.Logger = logs.Or(config.Logger)
+	s.levels = make(map[string]sql.IsolationLevel)
 	s.config, s.runner, s.firsts = config, sync.OnceValues(s.newRunner), make(chan struct{}, 1)
 	err := errors.New("missing; use Postgres, Pool, SQL or On")
 	if db.open != nil {

@@ -3,6 +3,7 @@ package oncebox
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
@@ -40,6 +41,7 @@ func (r *run) check(ctx context.Context, earlier error) error {
 	ofDatabase, ofBroker := r.awaitServers(ctx, errors.Join(wrong...) == nil)
 	if !r.unusable && note(mistake.Within("database", ofDatabase)) && note(mistake.Within("database", r.db.prepare(ctx, r.config.Migrate, r.needsFlow()))) {
 		r.db.warnOfNoNamespace(ctx)
+		r.warnOfLowerIsolation(ctx)
 		if note(r.contracts.Check(ctx)) && sound && r.onDemand && r.broker != nil {
 			note(r.forwardRedriven(ctx))
 		}
@@ -59,6 +61,35 @@ func (r *run) check(ctx context.Context, earlier error) error {
 		note(r.newRouter())
 	}
 	return errors.Join(wrong...)
+}
+
+// warnOfLowerIsolation names the parts whose code may rely on the database's default. One that has chosen its level does not.
+func (r *run) warnOfLowerIsolation(ctx context.Context) {
+	var lowered []string
+	for name, level := range r.levels {
+		if level == sql.LevelDefault {
+			lowered = append(lowered, name)
+		}
+	}
+	for _, one := range r.wired {
+		if one.settings.Isolation == sql.LevelDefault && (one.recovery == nil || one.books()) {
+			lowered = append(lowered, one.name)
+		}
+	}
+	for _, one := range r.sagaFacts {
+		lowered = append(lowered, one.name)
+	}
+	if len(lowered) == 0 || r.db.ask == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	var level string
+	if r.db.ask(ctx, `SELECT current_setting('default_transaction_isolation')`, &level) == nil && (level == "serializable" || level == "repeatable read") {
+		slices.Sort(lowered)
+		r.config.Logger.WarnContext(ctx, "the database's default isolation level is stricter than the READ COMMITTED that handlers get", "default", level,
+			"handlers", lowered, "next", "set Isolation for consumers and endpoints; in jobs, sagas and book, lock the rows that must not change")
+	}
 }
 
 // needsFlow reports whether a consumer needs the tables of deferred messages and versions.

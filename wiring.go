@@ -3,6 +3,7 @@ package oncebox
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"maps"
@@ -122,6 +123,7 @@ type wired struct {
 	contract   *deployment.Consumer
 	// hasDeferred is known only if a consumer of the service does not defer.
 	hasDeferred bool
+	ownKey      bool // the program has set its Key
 	mayDefer    bool // its store can, and its process runs all the time
 	// receives means that its key is that of a saga's commands. receiver is then set with each protector.
 	receives        bool
@@ -135,10 +137,13 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 	if settings.Key == nil && sub.takes() == answers {
 		settings.Key = consumer.MessageUUID()
 	}
+	if (sub.takes() == answers || sub.takes() == events) && settings.Isolation > sql.LevelReadCommitted {
+		wrong = errors.Join(wrong, errors.New("Isolation: the steps of a saga are READ COMMITTED; name the other consumers in Configure"))
+	}
 	if sub.takesAll() {
 		wrong = errors.Join(wrong, settings.fitBatches(c.db.store))
 	}
-	w := &wired{subscriber: sub, settings: settings, scope: scope{of: c, outbox: settings.Outbox}, contract: settings.forContract(contract.Terms{
+	w := &wired{subscriber: sub, settings: settings, ownKey: settings.Key != nil, scope: scope{of: c, outbox: settings.Outbox}, contract: settings.forContract(contract.Terms{
 		Broker: nameOf(c.config.Broker), Topic: sub.topic, Group: settings.Group, Leased: sub.recovery != nil, Keys: settings.Types,
 		Ignore: slices.Compact(slices.Sorted(slices.Values(settings.Ignore))), Types: make(map[string]contract.Type),
 	})}
@@ -243,7 +248,11 @@ func nameOf(of broker.Broker) string {
 		return ""
 	}
 	parent, name := path.Split(msgtype.Base(reflect.TypeOf(of)).PkgPath())
-	if path.Clean(parent) != reflect.TypeFor[broker.Service]().PkgPath() || name == "pubsub" {
+	home := reflect.TypeFor[broker.Service]().PkgPath()
+	if name == "sqs" { // it is a module of its own
+		home = reflect.TypeFor[consumer.Config]().PkgPath()
+	}
+	if path.Clean(parent) != home || name == "pubsub" {
 		return ""
 	}
 	return name
@@ -300,8 +309,7 @@ func (w *wired) handle(msg *message.Message) ([]*message.Message, error) {
 	w.warnOfCommand(msg)
 	inside, handler := w.scope, w.handlers[index]
 	if handler.runAll != nil {
-		inside.batch = []*message.Message{msg}
-		return nil, handler.runAll(inside.in(msg.Context()), []reflect.Value{value})
+		return nil, handler.runAll(msg.Context(), w.scopeOf([]*message.Message{msg}), []reflect.Value{value})
 	}
 	inside.message = msg
 	return nil, handler.run(inside.in(msg.Context()), value)

@@ -78,5 +78,9 @@ func (o optional) outboxState(ctx context.Context) (store.OutboxState, error) {
 	if o.outbox == nil {
 		return store.OutboxState{}, nil
 	}
-	return o.outbox.State(ctx)
+	state, err := o.outbox.State(ctx)
+	if err == nil {
+		_, err = triage.CountCalls(ctx, o.outbox, &state)
+	}
+	return state, err
 }

@@ -3,6 +3,7 @@ package consumer
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -122,6 +123,10 @@ type Config struct {
 	// promise a batch ends where the store can't rule that out, which on database/sql is always. If the promise is
 	// false, a message can run with the tenant of another, or pass a check because of a later one.
 	HandlerLeavesNoState bool
+	// Isolation is the level of the handler's transaction on Postgres: sql.LevelRepeatableRead or sql.LevelSerializable. After a
+	// serialization failure the handler runs again, which uses up an attempt only if that goes on for HandlerTimeout. Leased
+	// consumers, and those that run the steps of sagas, refuse it. Defaults to READ COMMITTED, whatever the database's default is.
+	Isolation sql.IsolationLevel
 	// StoreRetries is how many times a message is retried after a database failure before it is nacked.
 	// Defaults to 3; negative: never.
 	StoreRetries int
@@ -160,7 +165,8 @@ func New(st store.Inbox, config Config) (*Consumer, error) {
 		return nil, errors.New("new consumer: store: missing")
 	}
 	config = config.withDefaults()
-	err := errors.Join(engine.CheckTransactions(st, false), config.validate(nil), config.fits(st), engine.CheckHandlerTimeout(st, config.HandlerTimeout), config.needs(st))
+	err := errors.Join(engine.CheckTransactions(st, false), config.validate(nil), config.fits(st), engine.CheckHandlerTimeout(st, config.HandlerTimeout), config.needs(st),
+		engine.CheckIsolation(st, config.Isolation))
 	if err != nil {
 		return nil, fmt.Errorf("new consumer: %w", err)
 	}
@@ -221,7 +227,7 @@ func (c *core) engineConfig() engine.Config {
 		Retention: own.Retention, Horizon: own.Horizon, HandlerTimeout: own.HandlerTimeout, ShutdownGrace: own.ShutdownGrace,
 		Wait: own.Wait, BusyHold: own.BusyHold, NackDelay: own.NackDelay,
 		MaxAttempts: own.MaxAttempts, StoreRetries: own.StoreRetries, Concurrency: own.Concurrency,
-		HandlerLeavesNoState: own.HandlerLeavesNoState, Tracer: own.Tracer, Logger: own.Logger,
+		HandlerLeavesNoState: own.HandlerLeavesNoState, Isolation: own.Isolation, Tracer: own.Tracer, Logger: own.Logger,
 		OnEvent: func(ctx context.Context, event engine.Event) { own.OnEvent(ctx, eventOf(own.Name, event)) },
 
 		HasFingerprint: own.Fingerprint != nil, HasVersion: own.Version != nil, Selects: own.Wants != nil,

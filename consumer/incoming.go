@@ -126,6 +126,10 @@ func (in *incoming) Identify(ctx context.Context, id *engine.Identity) error {
 		defer in.msg.SetContext(in.msg.Context())
 		in.msg.SetContext(in.arrival.inside(ctx))
 	}
+	if original := headers.AsOriginal(in.msg.Metadata, in.msg.UUID, in.of.config.Name); original != nil {
+		defer func(own message.Metadata) { in.msg.Metadata = own }(in.msg.Metadata)
+		in.msg.Metadata = original
+	}
 	err := in.of.identify(in.msg, id)
 	id.Hook, id.Type = in.told.hook, cmp.Or(in.told.name, id.Type)
 	return err

@@ -3,6 +3,7 @@ package consumer
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"reflect"
@@ -87,6 +88,9 @@ func (c LeasedConfig) validate() error {
 	wrong = append(wrong, c.Recovery.check(c.HandlerTimeout), c.Answers.validate(c.Retention))
 	if c.Wait != 0 {
 		wrong = append(wrong, errors.New("Wait: a leased claim has no transaction to wait for; use BusyHold"))
+	}
+	if c.Isolation > sql.LevelReadCommitted {
+		wrong = append(wrong, errors.New("Isolation: the writes after a leased call are READ COMMITTED, since a conflict would leave it unbooked; lock the rows that they read"))
 	}
 	if c.Lease > 0 && c.Lease < time.Second {
 		wrong = append(wrong, fmt.Errorf("Lease: %v is shorter than a second: a pause of the process would lose it", c.Lease))

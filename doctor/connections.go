@@ -24,8 +24,8 @@ func connectionChecks() []check {
 		{Rule{
 			Name: "isolation", Severity: Risky,
 			Means:  "The default isolation level is stricter than READ COMMITTED",
-			Hurts:  "Handlers still run in READ COMMITTED, because a duplicate would otherwise be a serialization failure. Handler code that relies on the stricter level is not protected",
-			Remedy: "Make handlers lock the rows that they read (SELECT … FOR UPDATE). Reset default_transaction_isolation for the services' role, and request a stricter level where it is needed",
+			Hurts:  "Handlers still run in READ COMMITTED, unless they ask for more. Handler code that relies on the stricter level is not protected",
+			Remedy: "Set Isolation for the consumers and endpoints that need it, or make handlers lock the rows that they read (SELECT … FOR UPDATE). Then reset default_transaction_isolation for the services' role",
 		}, func(f Facts, find finder) {
 			f.Server.settings("default_transaction_isolation", func(subject, value string) {
 				if value == "repeatable read" || value == "serializable" {

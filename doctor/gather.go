@@ -70,6 +70,9 @@ func (f *Facts) fromStore(ctx context.Context, st Store) (err error) {
 	if f.Outbox, err = st.State(ctx); err != nil {
 		return err
 	}
+	if _, err = triage.CountCalls(ctx, st, &f.Outbox); err != nil {
+		return err
+	}
 	if outbox, ok := st.(interface {
 		Restored(ctx context.Context) (bool, error)
 	}); ok {

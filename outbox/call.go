@@ -64,7 +64,7 @@ func (r *Relay) runUntilDrained(ctx context.Context, by *curfew, least time.Dura
 func (r *Relay) tidyInCall(ctx context.Context, by *curfew) {
 	ctx, cancel := context.WithTimeout(ctx, by.limit(waiting, 2*tidyTimeout)/2)
 	defer cancel()
-	s := &session{Relay: r, broker: newBroker(), store: bounded{r.store, r.roles.holdups, r.config.LeaseFor}}
+	s := &session{Relay: r, broker: newBroker(), store: bounded{Outbox: r.store, holdups: r.roles.holdups, limit: r.config.LeaseFor}}
 	held, unread := r.holdsDelayed(ctx) // the session that follows reports an error
 	for more := !held && unread == nil; more; {
 		moved, err := r.store.MoveDue(ctx, r.config.PageMessages)

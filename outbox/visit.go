@@ -87,7 +87,7 @@ func (v *visitor) survey(ctx context.Context, thorough bool) error {
 // borrow is one session, under an ID of its own.
 func (v *visitor) borrow(ctx context.Context, wanted metered.Buckets) error {
 	s := &session{
-		Relay: v.Relay, broker: v.to, began: time.Now(), store: bounded{v.store, v.roles.holdups, v.config.LeaseFor}, buckets: make(map[int]*worker),
+		Relay: v.Relay, broker: v.to, began: time.Now(), store: bounded{Outbox: v.store, holdups: v.roles.holdups, limit: v.config.LeaseFor}, buckets: make(map[int]*worker),
 	}
 	_, _ = rand.Read(s.id[:]) // never fails
 	lease, due, err := v.roles.metered.Borrow(ctx, store.LeaseRequest{Relay: s.id, For: v.config.LeaseFor, Fresh: true}, wanted)

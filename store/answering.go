@@ -16,7 +16,8 @@ type Answering interface {
 	// To run in place of a record that has expired or was released, pass it as over. If that has changed since, the error
 	// wraps [ErrConflict]. Other errors are those of [Records.Take]; a new key may count for NewKeys only once it is committed.
 	//
-	// If the claim's Key is zero, the unit holds no key and stores no record. Its ID must then be random.
+	// If the claim's Key is zero, the unit holds no key and stores no record. Its ID must then be random. If such a unit is a
+	// [Tracking], it holds no connection until it is used.
 	BeginRecord(ctx context.Context, claim RecordClaim, over *dedup.Record) (unit RecordUnit, held *HeldRecord, err error)
 }
 

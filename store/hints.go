@@ -121,7 +121,7 @@ type Limited interface {
 	MaxTimedRetention() time.Duration
 }
 
-// Bounded is the role of a store that limits time or size. Constructors refuse a configuration that would exceed them.
+// Bounded is the role of a store that limits time, size or isolation. Constructors refuse a configuration that would exceed them.
 type Bounded interface {
 	// Bounds returns the limits, without I/O.
 	Bounds() Bounds
@@ -135,4 +135,6 @@ type Bounds struct {
 	ValueBytes int
 	// Skew is how much longer than was asked for a lease may last, because clocks may differ.
 	Skew time.Duration
+	// Isolation is the strictest level that a [Claim] can ask for. Zero means that it can ask for none above read committed.
+	Isolation sql.IsolationLevel
 }

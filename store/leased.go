@@ -72,6 +72,9 @@ type RecordClaim struct {
 	NewKeys int
 	// AsksCutoffs asks Take for [RecordLease.Cutoffs], which saves a round trip. A store may ignore it.
 	AsksCutoffs bool
+	// Looks asks [Answering.BeginRecord] only who has the key. Two such calls must not take each other for a holder. If nobody has
+	// it, the store may return a unit, which is rolled back, or nothing.
+	Looks bool
 }
 
 // Validate checks the fields that RecordClaim adds to [Claim]. The error omits the key.

@@ -267,6 +267,10 @@ func (o RedriveOrder) Message(letter StoredLetter, age time.Duration) (Message, 
 	if message.Topic == "" {
 		return message, fmt.Errorf("%w: Topic: the letter names none, so give one", ErrMessage)
 	}
+	if limit := from[headers.SQSLimit]; limit != "" && o.Topic == "" {
+		return message, fmt.Errorf("%w: with the headers of a redrive it is too large for its queue, which took %.9s bytes: "+
+			"raise MaximumMessageSize, and name the queue as the topic", ErrMessage, limit)
+	}
 	var exact headers.Exact
 	wire := wireOf(from)
 	message.ID, exact.ID = storable(letter.MessageID)
@@ -322,7 +326,7 @@ func (o RedriveOrder) copyOf(letter StoredLetter, topic string, age time.Duratio
 	}
 	own := []string{topicOf(letter), letter.Metadata["amqp_routing_key"], letter.Metadata["amqp_exchange"]}
 	if own[0] == "" || slices.Contains(own, topic) {
-		sent.Consumer = letter.Consumer.Name
+		sent.Consumer, sent.Original = letter.Consumer.Name, headers.Original(letter.Metadata, letter.MessageID)
 	}
 	return sent
 }

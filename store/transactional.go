@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"hash/fnv"
@@ -80,6 +81,9 @@ type Claim struct {
 	// Entity asks a [Versioned] store whether a version above Version was applied to it; zero asks nothing.
 	Entity  [16]byte
 	Version int64
+	// Isolation is the level of the handler's transaction; zero is the store's own. It is above read committed only if the store's
+	// [Bounds] allow that, or if the store has asked for it.
+	Isolation sql.IsolationLevel
 }
 
 // Held describes an existing claim that Begin could not take.

@@ -174,7 +174,7 @@ func everyone(*arrival) bool { return true }
 // when reading ends at the latest. During shutdown they wait until then, or they would be redelivered here.
 func (r *reader) handover(reading context.Context, from *session) *subscription.Handover[*arrival] {
 	return &subscription.Handover[*arrival]{
-		Output: r.output, Log: r.log, Batch: r.config.Batch, NackDelay: r.config.NackDelay,
+		Output: r.output, Log: r.log, Batch: r.config.Batch, NackDelay: r.config.NackDelay, Brake: r.output.Brake(),
 		Message: func(ctx context.Context, one *arrival) *message.Message {
 			if !from.answers.begin(one) {
 				return nil // it was put back while it waited

@@ -49,6 +49,7 @@ type effects struct {
 	keys    int      // distinct keys across all calls
 	ids     []string // see chosenIDs; only firstDelivery compares them
 	refused []string // the reasons of a command's refusals
+	batches bool     // its handler takes them
 	later   *later   // nil if that can't be told from what other cases have left
 }
 
@@ -108,7 +109,7 @@ func (c Case) effects() effects {
 }
 
 func (e effects) equal(other effects) bool {
-	e.ids, other.ids = nil, nil
+	e.ids, other.ids, e.batches = nil, nil, other.batches
 	if e.later == nil || other.later == nil {
 		e.later, other.later = nil, nil
 	}

@@ -21,3 +21,6 @@ func SagaIn[T any](t *testing.T, judge testing.TB, what, step string, open func(
 	once := rehearse(t, open(t), mishap{}).Effects()
 	rehearse(judge, open(t), mishap{what: trouble(what), at: place{step: step}}).judge(once)
 }
+
+// CompareBatch is [Survives] in its scenario for batches. It reports to judge.
+var CompareBatch = compareBatch

@@ -18,12 +18,19 @@ import (
 // For a harness from [New], the scenarios are a first delivery, a redelivery, crashes before and after
 // COMMIT, a failure followed by success, a poison message, a reused key, and two concurrent deliveries. For
 // [NewLeased] they include crashes before and after both the provider call and the recording of its
-// success, lost responses, and a provider outage.
+// success, lost responses, and a provider outage. A handler of oncebox.HandleAll also gets the message with three other
+// keys, in one batch and one by one, which must have the same effects.
 func Survives(t *testing.T, open func(t *testing.T) Case) {
 	t.Helper()
 	once, situations := compareWith(t, open)
 	for _, one := range situations {
 		one.run(t, open, once)
+	}
+	if once.batches {
+		t.Run(inBatch, func(t *testing.T) {
+			t.Helper()
+			compareBatch(t, t, open)
+		})
 	}
 }
 
@@ -33,7 +40,7 @@ func compareWith(t *testing.T, open func(t *testing.T) Case) (once effects, situ
 	c := opened(t, open)
 	c.check(t)
 	once = c.handledOnce(t)
-	once.ids = c.Harness.chosenIDs()
+	once.ids, once.batches = c.Harness.chosenIDs(), c.Harness.takesBatches()
 	if c.Harness.recovery != nil {
 		return once, leased
 	}

@@ -2,6 +2,7 @@ package httpguard
 
 import (
 	"fmt"
+	"log/slog"
 	"net/http"
 	"slices"
 
@@ -15,7 +16,7 @@ const codeNoAnswer = "no_answer"
 // finish is called when the handler has returned. Trailers, which it may have set last, go into
 // the header under [http.TrailerPrefix], by which net/http knows them.
 func (m *recording) finish() {
-	if m.code == 0 { // net/http would take it for a success
+	if m.silent = m.code == 0; m.silent { // net/http would take it for a success
 		replace(m.header, m.before)
 		refuse(http.StatusInternalServerError, codeNoAnswer, "The handler of this request has written no answer.").write(m)
 	}
@@ -25,6 +26,7 @@ func (m *recording) finish() {
 		}
 	}
 	copyTrailers(m.final, m.header)
+	m.broken = m.broken || m.whole && m.room > 0 && hasBody(m.code) && m.request.Method != http.MethodHead // the client would wait for the rest
 }
 
 // answer returns the response to store: the status, the body, and the headers that the handler set. A header without
@@ -47,6 +49,26 @@ func (m *recording) answer(omitted map[string]bool) store.Answer {
 type failed int
 
 func (f failed) Error() string { return fmt.Sprintf("handler answered %d", int(f)) }
+
+// meaningOf classifies an answer by its status, unless something else says that it has failed.
+func (g *Guard) meaningOf(m *recording) error {
+	own := g.meaning(m.code)
+	if !final(own) {
+		return own
+	}
+	if told := m.told.Load(); told != 0 {
+		return g.meaning(int(told))
+	}
+	if m.code != http.StatusOK {
+		return own
+	}
+	status, doubt := m.statusWithin()
+	if doubt != "" {
+		g.tally.Log(m.request.Context(), g.config.Logger, slog.LevelWarn, doubt, "an answer that may be a failure counts as a success",
+			"guard", g.config.Name, "why", doubt, "next", "if its writes are not to commit, call httpguard.Fail")
+	}
+	return g.meaning(status)
+}
 
 // meaning classifies a status for the record. nil means that the request has taken effect.
 func (g *Guard) meaning(code int) error {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"net/http"
+
+	"github.com/oncebox/oncebox/internal/patient"
 )
 
 // readBody reads the request body, and replaces r.Body so that the handler can read it again.
@@ -14,6 +16,7 @@ func (g *Guard) readBody(r *http.Request) (body []byte, _ *problem) {
 	}
 	var err error
 	if r.Body != nil && r.Body != http.NoBody {
+		patient.Hurry(r)
 		body, err = io.ReadAll(io.LimitReader(r.Body, g.config.MaxBodyBytes+1))
 		r.Body = &unread{read: body, failure: err, ReadCloser: r.Body}
 	}

@@ -3,6 +3,7 @@ package httpguard
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -35,14 +36,15 @@ type Config struct {
 	Name string
 	// Scope returns the authenticated caller: a user, an account or a tenant. Keys are unique within a scope, and
 	// responses are replayed only within it, so a client must not be able to choose it. An error refuses the
-	// request. Use [Everyone] if keys have no owner. Required.
+	// request, with or without a key. It is not asked about a GET, HEAD or OPTIONS, so it does not replace authentication. Use
+	// [Everyone] if keys have no owner. Required.
 	Scope func(*http.Request) (string, error)
 	// Recovery is the recovery path for a request whose outcome is unknown, because its process died or its handler
 	// responded with 5xx. Required by [New]; [NewTransactional] refuses it.
 	Recovery consumer.Recovery
 
 	// Applies reports whether a request is guarded. Other requests pass through, so their handlers must have no
-	// side effects. Defaults to POST and PATCH requests.
+	// side effects; a key on such a PUT, DELETE or POST is logged. Defaults to POST and PATCH requests.
 	Applies func(*http.Request) bool
 	// Header is the request header that carries the key. Defaults to Idempotency-Key.
 	//
@@ -66,7 +68,7 @@ type Config struct {
 	// Pepper prevents a reader of the store from testing guessed bodies against fingerprints; see [dedup.Schema].
 	// Defaults to none.
 	Pepper []byte
-	// MaxBodyBytes limits the request body, which is read into memory. The server's ReadTimeout limits how long
+	// MaxBodyBytes limits the request body, which is read into memory. Outside of a service's Serve, only the server's ReadTimeout limits how long
 	// reading takes. Defaults to 1 MiB. Fields apply at any size, and reading them can take 70 times the body's size in
 	// memory. Without them, JSON above 1 MiB is compared byte for byte.
 	MaxBodyBytes int64
@@ -89,6 +91,8 @@ type Config struct {
 	// server's WriteTimeout must exceed it. In Observe mode the context ends with the request's instead.
 	// Defaults to 30 s.
 	HandlerTimeout time.Duration
+	// Isolation is the level of a transactional handler's transaction; see [consumer.Config]. Defaults to READ COMMITTED.
+	Isolation sql.IsolationLevel
 	// Lease is how long retries must wait after a process has died. It is also the longest Retry-After for a retry
 	// that arrives while the handler runs. Defaults to 30 s.
 	Lease time.Duration
@@ -193,7 +197,7 @@ func (c Config) leased() consumer.LeasedConfig {
 	return consumer.LeasedConfig{
 		Config: consumer.Config{
 			Name: c.Name, Key: consumer.NoMessages(), Expired: c.Expired,
-			Retention: c.Retention, Mode: c.Mode, HandlerTimeout: c.HandlerTimeout,
+			Retention: c.Retention, Isolation: c.Isolation, Mode: c.Mode, HandlerTimeout: c.HandlerTimeout,
 			// The context that Do gets ends early, and must not stop the handler: its timeout does.
 			ShutdownGrace: 2 * c.HandlerTimeout,
 			BusyHold:      -1, // the guard does the waiting, since it sees the client disconnect

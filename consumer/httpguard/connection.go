@@ -36,13 +36,16 @@ func (g *Guard) writerOf(m *recording) http.ResponseWriter {
 	return m
 }
 
-// unhijackable is a recording whose Hijack says why it fails.
+// unhijackable is a recording whose Hijack says why it fails, unless it is of a stream.
 type unhijackable struct {
 	*recording
 	guard *Guard
 }
 
 func (u unhijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	if u.stream != nil {
+		return u.hijack()
+	}
 	g := u.guard
 	g.tally.Log(u.request.Context(), g.config.Logger, slog.LevelWarn, "hijack", "handler can't take over the connection",
 		"guard", g.config.Name, "reason", errHijack)
@@ -59,9 +62,10 @@ func (m *recording) CloseNotify() <-chan bool {
 // errStopped makes the outcome of an answer that may be incomplete unknown.
 var errStopped = errors.New("handler has failed, or was stopped by HandlerTimeout, while it was answering")
 
-// stopped reports whether a success may be only a part, because the handler has failed, or CloseNotify has told it to stop.
+// stopped reports whether an answer may be only a part, because the handler has failed, or CloseNotify has told it to stop.
 func (m *recording) stopped() bool {
-	return (m.broken || m.listening.Load() && m.request.Context().Err() != nil) && m.code < http.StatusMultipleChoices
+	told := m.listening.Load() && m.request.Context().Err() != nil
+	return m.broken && m.whole || (m.broken || told) && m.code < http.StatusMultipleChoices
 }
 
 func notifyAfter(ctx context.Context) <-chan bool {

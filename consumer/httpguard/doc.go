@@ -44,7 +44,7 @@
 //   - Streaming of any response: it is buffered until the handler returns. Flush sends only server-sent events and
 //     lines of JSON, whose end is held back. If a response is too large to store, the first client gets all of it
 //     and duplicates get only the status.
-//   - Hijacked connections: Hijack fails with [net/http.ErrNotSupported], except in Observe mode.
+//   - Hijacked connections: in a guarded request, Hijack fails with [net/http.ErrNotSupported], except in Observe mode.
 //   - A dialogue within one request: the handler starts when the whole body has arrived.
 //
 // Middleware has the standard signature, so it works with net/http, chi, gin and echo. Put middleware that concerns

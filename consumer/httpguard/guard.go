@@ -29,6 +29,9 @@ type Guard struct {
 	omitted map[string]bool
 	floods  floods
 	tally   logs.Tally
+	asking  turns
+	// chosen means that the program has said to which requests it applies.
+	chosen bool
 	// transact is nil unless it is transactional.
 	transact *engine.Endpoint
 }
@@ -44,6 +47,7 @@ func New(st consumer.LeasedStore, config Config) (*Guard, error) {
 }
 
 func newGuard(st consumer.LeasedStore, config Config) (*Guard, error) {
+	chosen := config.Applies != nil
 	config = config.withDefaults(st)
 	leased, err := consumer.NewLeased(st, config.leased())
 	if err := errors.Join(config.validate(), err); err != nil {
@@ -52,7 +56,7 @@ func newGuard(st consumer.LeasedStore, config Config) (*Guard, error) {
 	return &Guard{
 		config: config, leased: leased,
 		request: newSchema(config.Pepper, requestFields...), fields: newSchema(config.Pepper, config.Fields...),
-		omitted: omittedHeaders(config.OmitHeaders), floods: floods{store: st},
+		omitted: omittedHeaders(config.OmitHeaders), floods: floods{store: st}, chosen: chosen,
 	}, nil
 }
 
@@ -75,20 +79,15 @@ func newGuard(st consumer.LeasedStore, config Config) (*Guard, error) {
 // from a slash at the end. If only the redirect's status is still stored, a retry gets no Location.
 func (g *Guard) Middleware(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch {
-		case !g.config.Applies(r), g.mayLackKey(r) && g.transact == nil:
-			next.ServeHTTP(w, r)
+		switch applies := g.config.Applies(r); {
+		case !applies, g.mayLackKey(r) && g.transact == nil:
+			g.pass(w, r, next, applies)
 		case g.config.Mode == dedup.Observe:
 			g.observe(w, r, next)
 		default:
 			g.answer(w, r, next)
 		}
 	})
-}
-
-// mayLackKey reports whether a request has no key, and needs none.
-func (g *Guard) mayLackKey(r *http.Request) bool {
-	return g.config.Optional && len(r.Header.Values(g.config.Header)) == 0
 }
 
 // Format implements fmt.Formatter. It prints the name, and never the pepper.
@@ -111,8 +110,9 @@ func (g *Guard) serve(w http.ResponseWriter, r *http.Request, next http.Handler)
 			cut(w)
 		}
 	}()
-	reply, err := g.follow(r, request, func(ctx context.Context) (answer store.Answer, _ error) {
-		made = newRecording(w, r.WithContext(ctx), g.leased.MaxAnswerBytes())
+	reply, err := g.follow(r, request, func(ctx context.Context, _ store.Tracking) (answer store.Answer, _ error) {
+		made = newRecording(w, r, g.leased.MaxAnswerBytes())
+		made.request = r.WithContext(&handling{Context: ctx, of: made})
 		answer, failure = g.record(made, next, r)
 		return answer, failure
 	})
@@ -142,7 +142,7 @@ func (g *Guard) record(into *recording, next http.Handler, r *http.Request) (sto
 	if into.finish(); into.stopped() {
 		return into.answer(g.omitted), errStopped
 	}
-	return into.answer(g.omitted), g.meaning(into.code)
+	return into.answer(g.omitted), g.meaningOf(into)
 }
 
 // intent is a request's key and fingerprint.
@@ -153,8 +153,6 @@ type intent struct {
 	former dedup.Fingerprint
 	// large means that its body exceeds largeBody.
 	large bool
-	// repeatable means that its handler is.
-	repeatable bool
 }
 
 // read returns the request's key and fingerprint.

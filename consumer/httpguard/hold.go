@@ -3,6 +3,7 @@ package httpguard
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/oncebox/oncebox/consumer"
@@ -20,19 +21,23 @@ const (
 
 // do runs a request through the consumer. While another with the same key is in progress, it waits up to
 // BusyHold or until the client disconnects, because many clients treat a 409 as final.
-func (g *Guard) do(client context.Context, request intent, work func(context.Context) (store.Answer, error)) (consumer.Reply, error) {
+func (g *Guard) do(client context.Context, request intent, work engine.Run) (consumer.Reply, error) {
 	if g.transact != nil { // only the store knows whether such a key is in progress
-		run := func(ctx context.Context, _ store.Tracking) (store.Answer, error) { return work(ctx) }
 		result, err := g.transact.Handle(client, engine.Request{
-			Input:      engine.Input{Run: run, Key: request.Key, Fingerprint: request.Fingerprint, Sent: engine.SentOf(client)},
-			Repeatable: request.repeatable, BeforeCommit: endpoint.FaultOf(client),
+			Input:        engine.Input{Run: work, Key: request.Key, Fingerprint: request.Fingerprint, Sent: engine.SentOf(client)},
+			BeforeCommit: endpoint.FaultOf(client),
 		})
 		return consumer.Reply(result), err
 	}
 	try := func() (consumer.Reply, error) {
 		ctx, cancel := untilBegun(client)
 		defer cancel()
-		return g.leased.Do(ctx, request.Request, work)
+		done := g.asking.wait(ctx, request.Key)
+		defer done()
+		return g.leased.Do(ctx, request.Request, func(ctx context.Context) (store.Answer, error) {
+			done()
+			return work(ctx, nil)
+		})
 	}
 	end := time.Now().Add(g.config.BusyHold)
 	for {
@@ -51,7 +56,9 @@ func (g *Guard) await(client context.Context, key dedup.Key, end time.Time) bool
 		select {
 		case <-time.After(pause):
 			ctx, cancel := untilBegun(client)
+			done := g.asking.wait(ctx, key)
 			_, err := g.leased.Lookup(ctx, key)
+			done()
 			cancel()
 			if !atWork(err) {
 				return true
@@ -70,4 +77,46 @@ func atWork(err error) bool { return errors.Is(err, consumer.ErrBusy) && dedup.D
 // owner.
 func untilBegun(client context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(client), storeTimeout)
+}
+
+// turns lets the requests of one key ask the store one after another, so that duplicates of a leased request cost one connection.
+type turns struct {
+	mu    sync.Mutex
+	taken map[dedup.Key]*turn
+}
+
+type turn struct {
+	asks     chan struct{} // has a value while a request does
+	requests int           // that ask or wait
+}
+
+// wait returns at the caller's turn, or when ctx ends. done may be called twice.
+func (t *turns) wait(ctx context.Context, key dedup.Key) (done func()) {
+	t.mu.Lock()
+	if t.taken == nil {
+		t.taken = make(map[dedup.Key]*turn)
+	}
+	of := t.taken[key]
+	if of == nil {
+		of = &turn{asks: make(chan struct{}, 1)}
+		t.taken[key] = of
+	}
+	of.requests++
+	t.mu.Unlock()
+	has := false
+	select {
+	case of.asks <- struct{}{}:
+		has = true
+	case <-ctx.Done():
+	}
+	return sync.OnceFunc(func() {
+		if has {
+			<-of.asks
+		}
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if of.requests--; of.requests == 0 {
+			delete(t.taken, key)
+		}
+	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/conflict"
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/store"
 )
@@ -67,6 +68,8 @@ func (g *Guard) problemOf(err error) *problem {
 		return refuse(http.StatusNotFound, "key_unknown", "There is nothing for this key.")
 	case is(store.ErrFlooded):
 		return refuse(http.StatusTooManyRequests, "too_many_keys", "Too many new keys within a minute.").after(dedup.DelayOf(err))
+	case is(conflict.ErrAtCommit):
+		return refuse(http.StatusConflict, "commit_refused", "The database has refused the data of this request. It has had no effect.")
 	case is(engine.ErrRolledBack):
 		return refuse(http.StatusInternalServerError, "rolled_back", "This request has had no effect. Send it again, with the same key.")
 	case is(store.ErrConflict):

@@ -1,6 +1,7 @@
 package httpguard
 
 import (
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"hash"
@@ -25,15 +26,19 @@ type recording struct {
 	final   http.Header   // the header as it was then
 	room    int64         // bytes that Content-Length still allows; negative without one
 	limit   int
-	whole   bool // not even a stream is sent early
+	whole   bool    // a transaction commits with it, so that not even events are sent early
+	stream  *stream // makes an exception to that; may be nil
 
 	held    []byte
 	passed  int       // bytes of held that the client has
 	dropped hash.Hash // of the bytes that were sent and are no longer held; nil if there are none
 
 	begun, flushed, live bool
-	broken               bool        // the handler has failed after it began to answer
-	listening            atomic.Bool // the handler has called CloseNotify
+	silent               bool         // the handler has returned without a word
+	switches, hijacked   bool         // the handler has written 101, and has taken the connection
+	told                 atomic.Int32 // the status of [Fail]
+	broken               bool         // the handler has failed after it began to answer
+	listening            atomic.Bool  // the handler has called CloseNotify
 }
 
 func newRecording(to http.ResponseWriter, request *http.Request, limit int) *recording {
@@ -49,9 +54,13 @@ func (m *recording) WriteHeader(code int) {
 		panic(fmt.Sprintf("status code %d has not three digits", code)) // as net/http does, which would do it too late
 	}
 	switch {
+	case m.code != 0 && m.whole: // nothing has left, so any failure counts that is worse than the first status
+		m.broken = m.broken || code >= http.StatusBadRequest && code/100 > m.code/100
 	case m.code != 0: // recovery middleware writes 500 after a panic; a timeout's status may follow a whole answer
 		m.broken = m.broken || code == http.StatusInternalServerError || code > http.StatusInternalServerError && m.live
-	case code == http.StatusContinue, code == http.StatusSwitchingProtocols: // the body is read, and Hijack refused
+	case code == http.StatusContinue: // the body is read
+	case code == http.StatusSwitchingProtocols:
+		m.switches = true
 	case code < http.StatusOK:
 		replace(m.to.Header(), m.header)
 		m.to.WriteHeader(code)
@@ -66,13 +75,17 @@ func (m *recording) WriteHeader(code int) {
 	}
 }
 
-// Write buffers part of the body. It fails where net/http would refuse the part, but not for a disconnected client,
-// which will retry.
+// Write buffers part of the body. It fails where net/http would refuse the part, but not for a disconnected client
+// that will retry.
 func (m *recording) Write(part []byte) (int, error) {
 	m.WriteHeader(http.StatusOK)
 	switch {
+	case m.hijacked:
+		return 0, http.ErrHijacked
 	case len(part) == 0:
 		return 0, nil
+	case m.stream != nil && m.begun && m.stream.client.Context().Err() != nil:
+		return 0, context.Canceled
 	case !hasBody(m.code):
 		return 0, http.ErrBodyNotAllowed
 	case m.room >= 0 && int64(len(part)) > m.room:
@@ -80,7 +93,7 @@ func (m *recording) Write(part []byte) (int, error) {
 	}
 	m.room -= int64(len(part))
 	m.held = append(m.held, part...)
-	if len(m.held) > m.limit {
+	if len(m.held) > m.limit && (m.begun || m.stream == nil || !m.stream.holdsConnection()) { // a slow client must not hold one
 		if m.dropped == nil {
 			m.dropped = sha256.New()
 		}
@@ -102,27 +115,31 @@ func (m *recording) ReadFrom(from io.Reader) (int64, error) {
 	return io.Copy(struct{ io.Writer }{m}, from)
 }
 
-// Flush fixes the status and the header, as in net/http. It sends only a stream of events.
+// Flush fixes the status and the header, as in net/http. It sends only events, or a part of a [stream].
 func (m *recording) Flush() {
 	m.WriteHeader(http.StatusOK)
 	if !m.flushed {
-		m.flushed, m.live = true, m.isStream()
+		m.flushed, m.live = true, (m.stream != nil || m.hasEvents()) && m.showsItsEnd()
 		m.sniff()
 	}
-	if m.live && !m.whole {
+	if m.live && !m.hijacked && (!m.whole || m.stream != nil) {
 		m.pass(len(m.held))
 		_ = http.NewResponseController(m.to).Flush() // a client that has gone will ask again
 	}
 }
 
-// isStream reports whether the response consists of events, and its client can tell its end from a lost connection.
-func (m *recording) isStream() bool {
+func (m *recording) hasEvents() bool {
 	switch media, _, _ := mime.ParseMediaType(m.final.Get("Content-Type")); media {
 	case "text/event-stream", "application/x-ndjson", "application/jsonl", "application/json-seq":
-		return m.room < 0 && hasBody(m.code) && m.request.Method != http.MethodHead && m.request.ProtoAtLeast(1, 1) &&
-			m.final.Get("Transfer-Encoding") != "identity"
+		return true
 	}
 	return false
+}
+
+// showsItsEnd reports whether the client can tell the end of the response from a lost connection, and only when the handler has returned.
+func (m *recording) showsItsEnd() bool {
+	return m.room < 0 && hasBody(m.code) && m.request.Method != http.MethodHead && m.request.ProtoAtLeast(1, 1) &&
+		m.final.Get("Transfer-Encoding") != "identity"
 }
 
 // sniff settles a missing Content-Type by what precedes the first Flush. The server would look at the whole body.
@@ -139,7 +156,9 @@ func (m *recording) sniff() {
 // pass sends the header, and what the client lacks of held[:end].
 func (m *recording) pass(end int) {
 	if !m.begun {
-		m.begun = true
+		if m.begun = true; m.stream != nil {
+			m.stream.begin()
+		}
 		replace(m.to.Header(), m.final)
 		writeHeader(m.to, m.code)
 	}
@@ -151,6 +170,10 @@ func (m *recording) pass(end int) {
 
 // send writes the buffered rest of the response.
 func (m *recording) send() {
+	if m.hijacked {
+		return
+	}
+	m.stream = nil // its handler has returned
 	if m.begun {
 		copyTrailers(m.to.Header(), m.final)
 	}

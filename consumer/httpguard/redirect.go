@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -35,7 +36,7 @@ func keyAfter(key dedup.Key) dedup.Key {
 // follow runs a request under its key or, if that has been redirected to this request, under the key after it.
 //
 // Invariant: a redirect stays recorded, since its handler may have had an effect before it.
-func (g *Guard) follow(r *http.Request, request intent, work func(context.Context) (store.Answer, error)) (consumer.Reply, error) {
+func (g *Guard) follow(r *http.Request, request intent, work engine.Run) (consumer.Reply, error) {
 	ctx, reuse := g.holdReuse(r.Context())
 	for passed := 0; ; passed++ {
 		asked := time.Now()

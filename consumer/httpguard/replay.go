@@ -25,6 +25,9 @@ func (g *Guard) replay(w http.ResponseWriter, answer store.Answer, err error) *p
 	header := w.Header()
 	header.Set(ReplayedHeader, "true")
 	if answer.Code == 0 || answer.Omitted != "" { // an operator may resolve a record without a status
+		if err != nil && answer.Code < http.StatusBadRequest { // only its body said that it had failed
+			answer.Code = 0
+		}
 		refuse(cmp.Or(answer.Code, status), "answer_not_kept",
 			"This request is done, with this status. The rest of its answer was not kept.").write(w)
 		return nil

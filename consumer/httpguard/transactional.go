@@ -2,15 +2,18 @@ package httpguard
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
 	"math"
 	"net/http"
+	"net/url"
 	"reflect"
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/conflict"
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/store"
@@ -21,7 +24,12 @@ import (
 // answer commit together. The whole answer is held in memory until then.
 //
 // A 5xx, a status in NoEffect, a panic or a crash rolls all back, and a retry runs the handler again. So the handler must
-// call no other service that has effects. Any other 4xx is stored without the writes.
+// call no other service that has effects. Any other 4xx is stored without the writes. A failure that follows a success also rolls
+// back: a second status, a body that is cut short, or an error of gRPC; see [Fail]. After a conflict the handler runs again.
+//
+// If a statement of the handler has met passing trouble, such as a timeout, its 4xx becomes a 503. The guard sees that with the
+// driver of pgx, and on MongoDB if the store has a Guard. With lib/pq it sees only deadlocks, in the server's statistics
+// (track_counts). So there, a 4xx after any failed statement is sent, and not stored.
 //
 // Its keys are those of a Guard from [New] with the same Name, so an endpoint can change from one kind to the other. Recovery
 // and Lease must not be set, and Mode must not be Observe. If st lacks the role [store.Answering], the error wraps
@@ -34,10 +42,11 @@ func NewTransactional(st consumer.LeasedStore, config Config) (*Guard, error) {
 	if config.Mode == dedup.Observe {
 		wrong = append(wrong, errors.New("Mode: a transactional endpoint can't observe; until all clients send keys, set Optional"))
 	}
-	config.Recovery, config.Lease = consumer.Manual(), 0
+	level := config.Isolation
+	config.Recovery, config.Lease, config.Isolation = consumer.Manual(), 0, sql.LevelDefault // for the consumer of its records
 	g, err := newGuard(st, config)
 	if err == nil {
-		g.transact, err = engine.NewEndpoint(engine.LeasedOf(g.leased), engine.EndpointConfig{BusyHold: g.config.BusyHold, StoreTimeout: storeTimeout})
+		g.transact, err = engine.NewEndpoint(engine.LeasedOf(g.leased), engine.EndpointConfig{BusyHold: g.config.BusyHold, StoreTimeout: storeTimeout, Isolation: level})
 	}
 	if err := errors.Join(append(wrong, err)...); err != nil {
 		return nil, fmt.Errorf("new HTTP guard: %w", err)
@@ -45,64 +54,133 @@ func NewTransactional(st consumer.LeasedStore, config Config) (*Guard, error) {
 	return g, nil
 }
 
-// Handler is [Guard.Middleware] for the function of one endpoint. They differ only for a Guard from [NewTransactional]:
+// Handler is [Guard.Middleware] for the function of one endpoint. They differ only for a Guard from [NewTransactional]: here, a request
+// to which the guard does not apply gets a transaction too. On pgx, that takes no connection until its first statement.
 //
-//   - After a deadlock or a write conflict, handle is called again. Middleware answers 503 instead, since a router behind
-//     it may not take one request twice.
-//   - A request to which the guard does not apply, such as a GET, gets a transaction too.
-//
-// The guard sees a conflict in the handler's own statements on pgx, and on MongoDB if the store has a Guard. On
-// database/sql it sees only deadlocks, in the server's statistics (track_counts). That adds three round trips to a 4xx
-// or 5xx. The handler's status counts for other errors there, such as a lock_timeout, and after the handler's own
-// Rollback.
+// The handler of such a GET may flush its answer, and take over the connection. Its context then ends with the client. It also ends with
+// HandlerTimeout, unless the transaction is on pgx and unused.
 func (g *Guard) Handler(handle http.HandlerFunc) http.Handler {
 	if g.transact == nil {
 		return g.Middleware(handle)
 	}
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { g.answer(w, r, repeatable(handle)) })
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { g.answer(w, r, handle) })
 }
-
-// repeatable is a handler that may be called again for one request.
-type repeatable http.HandlerFunc
-
-func (f repeatable) ServeHTTP(w http.ResponseWriter, r *http.Request) { f(w, r) }
 
 // serveInTransaction is serve for a transactional guard.
 func (g *Guard) serveInTransaction(w http.ResponseWriter, r *http.Request, next http.Handler) (how string, refused *problem) {
 	var request intent
-	if g.config.Applies(r) && !g.mayLackKey(r) {
+	applies := g.config.Applies(r)
+	switch {
+	case !applies:
+		refused = g.admitUnguarded(r)
+	case g.mayLackKey(r):
+		refused = g.admitKeyless(r)
+	default:
 		request, refused = g.read(r)
-	} else {
+	}
+	if refused == nil && request.Key == (dedup.Key{}) {
 		_, refused = g.readBody(r) // a slow client must not hold a connection
 	}
 	if refused != nil {
 		return "", refused
 	}
-	_, request.repeatable = next.(repeatable)
-	var made *recording
-	form, postForm := r.Form, r.PostForm
-	reply, err := g.follow(r, request, func(ctx context.Context) (store.Answer, error) {
-		if made != nil { // the last run has left its forms in r
-			removeUploads(r)
-			r.Form, r.PostForm, r.MultipartForm = form, postForm, nil
+	all := &runs{guard: g, next: next, w: w, r: r, first: *r, streams: !applies && onlyReads(r)}
+	returned := false
+	defer func() {
+		if !returned && all.last != nil && all.last.begun { // the handler has panicked
+			cut(w)
 		}
-		inner := r.WithContext(ctx)
-		if body, has := r.Body.(*unread); has && request.repeatable {
-			inner.Body, inner.Header = &unread{ReadCloser: http.NoBody, read: body.read}, r.Header.Clone()
-		}
-		made = newRecording(w, inner, math.MaxInt)
-		made.whole = true
-		return g.record(made, next, r)
-	})
+	}()
+	reply, err := g.follow(r, request, all.run)
+	returned = true
+	made := all.last
 	switch {
-	case reply.Verdict == dedup.Proceed && made.stopped():
-		return "", g.problemOf(engine.ErrRolledBack)
-	case reply.Verdict == dedup.Proceed:
+	case made == nil:
+	case made.hijacked, reply.Verdict == dedup.Proceed && !made.stopped() && !all.astray:
 		made.send()
 		return AnsweredNew, nil
-	case reply.Verdict == "" && made != nil && !errors.Is(err, store.ErrConflict):
-		g.tally.Log(r.Context(), g.config.Logger, slog.LevelError, "commit", "request was handled, but its transaction has failed",
-			"guard", g.config.Name, "cause", mask.Pattern(err.Error()))
+	case reply.Verdict == dedup.Proceed && all.astray:
+		return "", g.problemOf(store.ErrConflict)
+	case reply.Verdict == dedup.Proceed:
+		err = fmt.Errorf("%w: %w", engine.ErrRolledBack, errStopped)
+		fallthrough
+	case reply.Verdict == "" && !errors.Is(err, store.ErrConflict):
+		g.logRollback(r, err)
+	}
+	if made != nil && made.begun {
+		abort(w, r)
 	}
 	return AnsweredReplay, g.replay(w, reply.Answer, err)
+}
+
+func (g *Guard) logRollback(r *http.Request, err error) {
+	if r.Context().Err() != nil && errors.Is(err, errStopped) { // a stream ends with its client
+		return
+	}
+	kind, facts := "commit", []any{"guard", g.config.Name, "cause", mask.Pattern(err.Error())}
+	if errors.Is(err, conflict.ErrAtCommit) {
+		kind, facts = "constraint", append(facts, "next", "to answer this yourself, run SET CONSTRAINTS ALL IMMEDIATE in the handler")
+	}
+	g.tally.Log(r.Context(), g.config.Logger, slog.LevelError, kind, "request was handled, but its transaction has failed", facts...)
+}
+
+// runs are those of one request's handler. After a conflict there is another, which must find the request as the first did.
+type runs struct {
+	guard   *Guard
+	next    http.Handler
+	w       http.ResponseWriter
+	r       *http.Request
+	first   http.Request // r before the first
+	streams bool         // see [stream]
+
+	last   *recording
+	ctx    *handling
+	header http.Header // of the request, as it came
+	url    url.URL     // likewise
+	// astray means that the last has found no handler, although an earlier one has. Its router keeps a place that can't be put back.
+	astray bool
+}
+
+var errAstray = errors.New("the router has not taken the request a second time")
+
+func (all *runs) run(ctx context.Context, tx store.Tracking) (store.Answer, error) {
+	g, again := all.guard, all.last != nil
+	if again && all.last.begun {
+		all.last.broken = true
+		return store.Answer{}, errStopped
+	}
+	all.rewind()
+	made := newRecording(all.w, nil, math.MaxInt)
+	if made.whole = true; all.streams {
+		made.stream, made.limit = g.newStream(ctx, all.r, tx), g.leased.MaxAnswerBytes()
+		defer made.stream.end(context.Canceled)
+		ctx = made.stream
+	}
+	all.last, all.ctx = made, &handling{Context: ctx, of: made}
+	made.request = all.first.WithContext(all.ctx)
+	if body, has := all.first.Body.(*unread); has {
+		made.request.Body = &unread{ReadCloser: http.NoBody, read: body.read}
+	}
+	answer, meaning := g.record(made, all.next, all.r)
+	if made.live && !all.streams {
+		g.tally.Log(ctx, g.config.Logger, slog.LevelWarn, "flush", "a handler flushes a stream of events, which is held back until the commit",
+			"guard", g.config.Name, "next", "to send events at once, use a leased guard")
+	}
+	if all.astray = again && (made.code == http.StatusNotFound || made.code == http.StatusMethodNotAllowed || made.silent); all.astray {
+		return answer, errAstray
+	}
+	return answer, meaning
+}
+
+// rewind undoes what the last run has left in the request. Before the first, it notes how that is.
+func (all *runs) rewind() {
+	r := all.r
+	if all.last == nil {
+		all.header, all.url = r.Header.Clone(), *r.URL
+		return
+	}
+	removeUploads(r)
+	r.Form, r.PostForm, r.MultipartForm, *r.URL = all.first.Form, all.first.PostForm, nil, all.url
+	replace(r.Header, all.header.Clone())
+	all.ctx.rewind()
 }

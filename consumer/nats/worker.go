@@ -43,7 +43,7 @@ func (r *reader) newWorker() (*worker, error) {
 	}
 	w := &worker{reader: r, pull: from}
 	w.Handover = subscription.Handover[*nats.Msg]{
-		Output: r.output, Log: r.log, Batch: r.config.Batch, NackDelay: r.config.NackDelay,
+		Output: r.output, Log: r.log, Batch: r.config.Batch, NackDelay: r.config.NackDelay, Brake: r.output.Brake(),
 		Message: w.message, Settle: w.settle,
 	}
 	return w, nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/outbox"
 )
 
@@ -71,7 +73,8 @@ func (b *backlog) dispatch() {
 	for len(b.waiting) > 0 && b.workers < b.config.Concurrency {
 		j := &job{backlog: b}
 		handover := &subscription.Handover[*receipt]{
-			Output: b.output, Log: b.log, Batch: b.config.Batch, NackDelay: b.config.NackDelay, Message: j.message, Settle: j.settle,
+			Output: b.output, Log: b.log, Batch: b.config.Batch, NackDelay: b.config.NackDelay, Brake: b.brake, GivesBack: true,
+			Message: j.message, Settle: j.settle,
 		}
 		for taken := 0; len(b.waiting) > 0 && taken < handover.Room(); b.waiting = b.waiting[1:] {
 			j.chains, taken, b.waiting[0] = append(j.chains, b.waiting[0]), taken+len(b.waiting[0]), nil
@@ -107,9 +110,13 @@ type job struct {
 
 func (j *job) message(ctx context.Context, one *receipt) *message.Message {
 	msg := one.decode(j.typed)
+	if !j.queue.takesCopyOf(one, msg) {
+		msg.Metadata[metadataLimit] = strconv.Itoa(j.queue.mostBytes)
+	}
 	msg.SetContext(ctx)
 	consumer.WithStamp(msg, one.sentAt(), "sqs")
 	note := flow.NoteOf(msg)
+	one.note, note.Last = note, j.queue.isLastTry(one)
 	if note.Again, note.KilledAt = one.receives() > 1, j.deadline; one.group != "" {
 		note.Key = cmp.Or(msg.Metadata[outbox.MetadataKey], one.group)
 	}
@@ -119,7 +126,7 @@ func (j *job) message(ctx context.Context, one *receipt) *message.Message {
 // settle takes the outcome of the job's first message. Unless that is an ack, the rest of its chain goes back with it.
 func (j *job) settle(one *receipt, became subscription.Outcome, away time.Duration) (goOn bool) {
 	if became != subscription.Acked {
-		j.receipts.giveBack(j.chains[0], away)
+		j.receipts.giveBack(j.chains[0], away, j.isBlameless(one, became))
 		j.chains = j.chains[1:]
 		return false
 	}
@@ -128,4 +135,12 @@ func (j *job) settle(one *receipt, became subscription.Outcome, away time.Durati
 		j.chains = j.chains[1:]
 	}
 	return true
+}
+
+// isBlameless reports whether a message goes back without a counted attempt, and may do so again and again. A process stops only once.
+func (j *job) isBlameless(one *receipt, became subscription.Outcome) bool {
+	if j.deadline.IsZero() && j.stopping.Err() != nil {
+		return false
+	}
+	return became != subscription.Nacked || one.note != nil && one.note.Outcome() == feedback.Neutral
 }

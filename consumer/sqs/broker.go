@@ -138,10 +138,10 @@ func (c *connection) Destination(context.Context) destination.Broker {
 // addedLater is room for what a message gets after Refuse: its ID, and the trace of its relay.
 const addedLater = 256
 
-// Refuse rejects a topic that is no queue, and a message that is too large for its queue; see [destination.Refusing].
+// Refuse rejects a topic that is no queue of the region, and a message that is too large for its queue; see [destination.Refusing].
 func (c *connection) Refuse(one store.Message) error {
-	if !topicPattern.MatchString(one.Topic) {
-		return fmt.Errorf("Topic: %w", errTopic)
+	if err := c.queues.check(one.Topic); err != nil {
+		return fmt.Errorf("Topic: %w", err)
 	}
 	_, size := encode(one)
 	if size += addedLater; size <= leastSizeLimit {

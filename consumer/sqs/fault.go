@@ -95,7 +95,7 @@ func verdictOn(err error) error {
 	case err == nil:
 		return nil
 	case isThrottled(err):
-	case isMissing(err), errors.Is(err, errTopic), hasCode(err, "AccessDenied", "Kms", "InvalidAddress", "QueueDeletedRecently", "UnsupportedOperation"):
+	case isMissing(err), errors.Is(err, errTopic), errors.Is(err, errRegion), hasCode(err, "AccessDenied", "Kms", "InvalidAddress", "QueueDeletedRecently", "UnsupportedOperation"):
 		return fmt.Errorf("%w: %w", outbox.ErrTopicOutage, unquoted(err))
 	case isInvalid(err), isFinal(err):
 		return fmt.Errorf("SQS refuses the message: %s", codeOf(err))

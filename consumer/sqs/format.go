@@ -29,11 +29,12 @@ import (
 const (
 	metadataID        = "sqs_message_id"
 	metadataGroup     = "sqs_group"
+	metadataLimit     = headers.SQSLimit
 	metadataReceives  = "sqs_receive_count"
 	metadataTimestamp = "sqs_timestamp"
 )
 
-var ofDelivery = []string{metadataID, metadataGroup, metadataReceives, metadataTimestamp}
+var ofDelivery = []string{metadataID, metadataGroup, metadataLimit, metadataReceives, metadataTimestamp}
 
 // packedAttribute holds a [packed] as JSON. Only a message that needs it has it.
 const packedAttribute = "oncebox_packed"
@@ -180,6 +181,22 @@ func (r *receipt) decode(typed bool) *message.Message {
 		msg.Metadata[metadataTimestamp] = sent.UTC().Format(time.RFC3339Nano)
 	}
 	return msg
+}
+
+// addedByRedrive is about what a redriven copy has beyond its original, apart from the name of its topic.
+const addedByRedrive = 500
+
+// takesCopyOf reports whether the queue would take a redriven copy of a message. An operator's command can't ask SQS.
+func (q *queue) takesCopyOf(one *receipt, msg *message.Message) bool {
+	size := len(aws.ToString(one.Body))
+	for name, value := range msg.Metadata {
+		size += len(name) + len(value)
+	}
+	if added := addedByRedrive + len(q.url); 2*size+added > q.mostBytes { // no encoding doubles it
+		_, size = encode(store.Message{ID: msg.UUID, Key: headers.OrderingKey(msg.Metadata), Headers: msg.Metadata, Payload: msg.Payload})
+		return size+added <= q.mostBytes || msg.Metadata[headers.Redrive] != ""
+	}
+	return true
 }
 
 // unpack restores the payload, and returns the packed headers. It leaves a message as it is unless a sink has packed it.

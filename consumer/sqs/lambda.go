@@ -5,11 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/aws/aws-lambda-go/events"
+	"github.com/aws/aws-sdk-go-v2/aws"
+	sdk "github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 
 	"github.com/oncebox/oncebox"
@@ -38,8 +42,10 @@ type LambdaConfig struct {
 // times out; if it ignores that, so does the call, and Lambda ends the process. None starts with less than half of the other
 // time left, unless that exceeds its HandlerTimeout. Claims and leases end with the call. Relay.LeaseFor defaults to 5 s.
 //
+// Between calls, a pool of pgx keeps two connections, or its MinConns if those are more.
+//
 // The event {"Records": []} publishes what is waiting or due, tidies the outbox, logs what needs an operator, and sweeps.
-// Schedule it once a minute.
+// Schedule it once a minute. For operators, it then counts as a running relay.
 func Lambda[Tx any](service *oncebox.Service[Tx], config LambdaConfig) func(context.Context, events.SQSEvent) (events.SQSEventResponse, error) {
 	f := &function{config: config}
 	f.service = ondemand.Take(service, func(given broker.Broker) (broker.Broker, error) {
@@ -115,20 +121,56 @@ func (f *function) handle(ctx context.Context, event events.SQSEvent) (answer ev
 	}
 	var rest sync.WaitGroup
 	defer rest.Wait() // a handler that is left behind would keep its connection, and act in a later call without its claim
+	delivered := false
 	err = f.service.Call(ctx, func(ctx context.Context) error {
 		from, known := f.mappings.byARN[event.Records[0].EventSourceARN]
 		if !known {
 			return fmt.Errorf("no consumer of the service reads the queue %q", event.Records[0].EventSourceARN)
 		}
+		delivered = true
 		for _, one := range from.deliver(ctx, times, messages, f.config, &rest) {
 			answer.BatchItemFailures = append(answer.BatchItemFailures, events.SQSBatchItemFailure{ItemIdentifier: *one.MessageId})
 		}
 		return nil
 	})
+	if !delivered {
+		f.giveBack(ctx, times, event.Records[0].EventSourceARN, messages)
+	}
 	if left := len(answer.BatchItemFailures); err == nil && left > 0 && !f.config.ReportBatchItemFailures {
 		err = fmt.Errorf("%d of %d messages are unfinished, and come again; with ReportBatchItemFailures, that is no error", left, len(messages))
 	}
 	return answer, err
+}
+
+// giveBack delays the messages of a call that can't start, as in an outage of the store. They would otherwise return at the pace of their
+// queue's timeout, and use up their receives.
+func (f *function) giveBack(ctx context.Context, times timetable, arn string, messages []types.Message) {
+	if f.broker == nil {
+		return
+	}
+	c, err := f.broker.connect(broker.Service{Logger: f.service.Logger()})
+	if err != nil {
+		return // the call's error names it
+	}
+	ctx, cancel := context.WithDeadline(ctx, times.deadline)
+	defer cancel()
+	name := arn[strings.LastIndex(arn, ":")+1:]
+	topic := name
+	if parts := strings.Split(arn, ":"); len(parts) == 6 { // the queue may be of another account
+		if found, err := c.config.Client.GetQueueUrl(ctx, &sdk.GetQueueUrlInput{QueueName: &name, QueueOwnerAWSAccountId: &parts[4]}); err == nil {
+			topic = aws.ToString(found.QueueUrl)
+		}
+	}
+	q, err := c.queues.find(ctx, topic)
+	if err != nil || q.arn != arn {
+		return // they return by themselves
+	}
+	config, _ := c.config.complete() // connect has checked it
+	all := (&reader{config: config, queue: q, log: subscription.NewLog(config.Logger, watermill.LogFields{"queue": name})}).newReceipts()
+	for _, one := range all.take(messages, times.began.Add(-longestWait)) {
+		all.giveBack([]*receipt{one}, config.Visibility, true)
+	}
+	all.tell(ctx, true)
 }
 
 // messagesOf refuses other events, which a success would drop.

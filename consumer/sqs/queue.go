@@ -64,11 +64,37 @@ type queues struct {
 var (
 	topicPattern = regexp.MustCompile(`^(https?://[^@?#\s]+/)?([\w-]{1,80}|[\w-]{1,75}\.fifo)$`)
 	errTopic     = errors.New(`a topic is the URL of a queue, or its name: up to 80 letters, digits, "-" and "_", and no dot but in ".fifo"`)
+	errRegion    = errors.New("the queue is in another region")
 	errNoClient  = errors.New("Client: missing; it is like sqs.NewFromConfig(awsConfig)")
 )
 
 func isURL(topic string) bool  { return strings.Contains(topic, "/") }
 func isFIFO(topic string) bool { return strings.HasSuffix(topic, ".fifo") }
+
+// regional finds the region in the URL of a queue at Amazon: sqs.REGION.amazonaws.com, also for FIPS, IPv6 and an endpoint in a VPC,
+// or the former REGION.queue.amazonaws.com.
+var regional = regexp.MustCompile(`^(?i)https?://(?:[^/]*\.)?(?:sqs(?:-fips)?\.([\w-]+)(?:\.vpce)?|([\w-]+)\.queue)\.(?:amazonaws\.(?:com|com\.cn|eu)|api\.aws)[:/]`)
+
+// check refuses a topic that is no queue of the client's region. The SDK sends each request to its own endpoint, where only the path
+// of a URL counts. So a queue of the same name would get the messages.
+func (all *queues) check(topic string) error {
+	if !topicPattern.MatchString(topic) {
+		return errTopic
+	}
+	if !isURL(topic) {
+		return nil
+	}
+	region := ""
+	if found := regional.FindStringSubmatch(topic); found != nil {
+		region = found[1] + found[2]
+	} else if strings.Contains(topic, "://queue.amazonaws.com/") {
+		region = "us-east-1"
+	}
+	if own := all.client.Options().Region; region != "" && !strings.EqualFold(region, own) {
+		return fmt.Errorf("%w: it is in %s, and the client sends to %s", errRegion, region, own)
+	}
+	return nil
+}
 
 // cached returns nil if the queue has not been found yet.
 func (all *queues) cached(topic string) *queue {
@@ -86,8 +112,8 @@ func (all *queues) find(ctx context.Context, topic string) (*queue, error) {
 }
 
 func (all *queues) read(ctx context.Context, topic string) (*queue, error) {
-	if !topicPattern.MatchString(topic) {
-		return nil, errTopic
+	if err := all.check(topic); err != nil {
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()

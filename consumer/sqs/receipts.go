@@ -2,16 +2,16 @@ package sqs
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strconv"
 	"sync"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill"
 	sdk "github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
+	"golang.org/x/sync/errgroup"
 
+	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/internal/deadline"
 )
 
@@ -20,6 +20,8 @@ type receipt struct {
 	types.Message
 	group string    // empty on a standard queue, where a group means no order
 	asked time.Time // before the receive
+	// note is that of its last delivery, or nil. Only its worker uses it.
+	note *flow.Note
 
 	// The mutex of its receipts guards the rest.
 	hiddenUntil time.Time // roughly
@@ -63,6 +65,7 @@ func (all *receipts) take(messages []types.Message, asked time.Time) (taken []*r
 		if all.queue.fifo {
 			r.group = one.Attributes["MessageGroupId"]
 		}
+		all.warnOfAge(r)
 		taken = append(taken, r)
 	}
 	all.mu.Lock()
@@ -79,17 +82,15 @@ func (all *receipts) ack(one *receipt) {
 	}
 }
 
-var errLastReceive = errors.New("it has been received maxReceiveCount times")
-
-// giveBack makes messages visible again after a delay.
-func (all *receipts) giveBack(some []*receipt, away time.Duration) {
-	if most := all.queue.mostReceives; most > 0 && slices.ContainsFunc(some, func(one *receipt) bool { return one.receives() >= most }) {
-		all.log.Fault("redrive policy", "Message is unfinished, and SQS moves it to the queue's dead-letter queue", errLastReceive,
-			watermill.LogFields{"next": "start a redrive in SQS, and raise maxReceiveCount"})
+// giveBack makes a chain visible again after a delay; see [queue.delayOf].
+func (all *receipts) giveBack(some []*receipt, asked time.Duration, blameless bool) {
+	for _, one := range some {
+		all.warnOfBudgets(one)
 	}
+	due := time.Now().Add(all.queue.delayOf(some, asked, blameless))
 	all.mu.Lock()
 	for _, one := range some {
-		one.state, one.due = returned, time.Now().Add(away)
+		one.state, one.due = returned, due
 	}
 	all.mu.Unlock()
 	all.flushIn(linger)
@@ -138,19 +139,23 @@ func (all *receipts) keep(ctx context.Context) {
 	all.tell(lasting, true)
 }
 
+// answersAtOnce bounds the open requests of a round. A call may have 10,000 messages, and Lambda allows 1,024 connections and files.
+const answersAtOnce = 64
+
 // tell makes one round of requests, and reports whether none has to be repeated. Without flush it sends only full requests.
 func (all *receipts) tell(ctx context.Context, flush bool) (done bool) {
 	deletions, changes := all.due(flush)
 	ctx, cancel := context.WithTimeout(ctx, min(max(all.config.Visibility/4, 2*time.Second), requestTimeout))
 	defer cancel()
-	var requests sync.WaitGroup
+	var requests errgroup.Group
+	requests.SetLimit(answersAtOnce)
 	for batch := range slices.Chunk(deletions, mostInRequest) {
-		requests.Go(func() { all.delete(ctx, batch) })
+		requests.Go(func() error { all.delete(ctx, batch); return nil })
 	}
 	for batch := range slices.Chunk(changes, mostInRequest) {
-		requests.Go(func() { all.change(ctx, batch) })
+		requests.Go(func() error { all.change(ctx, batch); return nil })
 	}
-	requests.Wait()
+	_ = requests.Wait() // each answer has its error
 	return all.note(append(deletions, changes...))
 }
 

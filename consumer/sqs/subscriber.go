@@ -17,6 +17,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/payload"
 )
@@ -33,7 +34,8 @@ type Config struct {
 	// timeout, and is extended while a message waits or runs, for up to 12 hours. Defaults to 30 s.
 	Visibility time.Duration
 	// NackDelay is how long a nacked message stays hidden, unless its consumer asks for another delay. Delays are rounded up to
-	// seconds, and cut to 12 hours. Defaults to 1 s.
+	// seconds, and cut to 12 hours and to half of the message's remaining retention. If its consumer counts no attempt, the delay
+	// doubles with each receive, up to 10 minutes. Defaults to 1 s.
 	NackDelay time.Duration
 	// MaxAttempts is that of the consumer. A queue whose redrive policy would take a message away sooner is named in the log.
 	// Defaults to 10.
@@ -69,7 +71,8 @@ func (c Config) complete() (Config, error) {
 // Subscriber is a Watermill subscriber for queues. It is safe for concurrent use.
 //
 // A message's attributes become its metadata; a binary value is in base64, under its name with "_base64". SQS adds
-// sqs_message_id, sqs_timestamp (RFC 3339), sqs_receive_count and, on a FIFO queue, sqs_group.
+// sqs_message_id, sqs_timestamp (RFC 3339), sqs_receive_count and, on a FIFO queue, sqs_group. A message that is too large to be
+// redriven to its queue has sqs_size_limit. MessageDeduplicationId, and the group on a fair queue, are left out.
 //
 // The envelopes of SNS and EventBridge are removed. They leave the attributes of SNS, and sns_message_id, sns_topic, sns_subject,
 // eventbridge_id, eventbridge_type, eventbridge_source and eventbridge_time.
@@ -117,6 +120,7 @@ type reader struct {
 	queue  *queue
 	output *subscription.Output
 	log    *subscription.Log
+	brake  *feedback.Brake
 	typed  bool // see receipt.decode
 }
 
@@ -125,17 +129,12 @@ func (s *Subscriber) newReader(ctx context.Context, topic string, output *subscr
 	if err != nil {
 		return nil, err
 	}
-	log := subscription.NewLog(s.config.Logger, watermill.LogFields{"queue": topic})
-	needed := s.config.MaxAttempts
-	if q.fifo { // a message is also received with each attempt of those before it
-		needed *= mostInRequest
+	r := &reader{
+		config: s.config, queue: q, output: output, log: subscription.NewLog(s.config.Logger, watermill.LogFields{"queue": topic}),
+		typed: ctx.Value(payload.Typed{}) != nil, brake: cmp.Or(feedback.SubscriptionOf(ctx).Brake, new(feedback.Brake)),
 	}
-	if q.mostReceives > 0 && q.mostReceives < needed {
-		log.Error("Redrive policy of the queue can take a message away before its last attempt",
-			fmt.Errorf("maxReceiveCount is %d, and MaxAttempts %d needs %d", q.mostReceives, s.config.MaxAttempts, needed),
-			watermill.LogFields{"next": "raise maxReceiveCount to 1000, since outages use up receives too, or remove the policy"})
-	}
-	return &reader{config: s.config, queue: q, output: output, log: log, typed: ctx.Value(payload.Typed{}) != nil}, nil
+	r.warnOfPolicy()
+	return r, nil
 }
 
 func (r *reader) run(ctx, stopping, patience context.Context) {
@@ -195,6 +194,8 @@ func (r *reader) receive(ctx context.Context, into *backlog) (more bool) {
 		deadline.Sleep(ctx, time.Second-time.Since(asked))
 		return false
 	}
-	into.put(into.receipts.take(said.Messages, asked))
+	if into.put(into.receipts.take(said.Messages, asked)); r.brake.On() { // most of them only go back
+		deadline.Sleep(ctx, time.Second)
+	}
 	return len(said.Messages) == mostInRequest && time.Since(asked) < time.Second // a later one has waited, as for a FIFO group
 }

@@ -1,4 +1,4 @@
-// Package conflict paces the runs of a transaction that keeps losing against others, on a store that does not wait for locks.
+// Package conflict paces the runs of a transaction that keeps losing against others, and says why else one may be refused.
 package conflict
 
 import (

@@ -15,6 +15,7 @@ import (
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -101,6 +102,7 @@ func (c *Transactional) ignoreUpTo(ctx context.Context, all []unwantedDelivery, 
 type sharing struct {
 	size    atOnce
 	resting atomic.Int64 // there are no batches until then, in Unix nanoseconds
+	failed  atomic.Int32 // batches since a message has last failed alone
 	said    sync.Map     // the advice that was logged
 	inspect sync.Once    // sets hidden; see hidesLeftovers
 	hidden  bool
@@ -217,11 +219,16 @@ func (c *Transactional) handleAtOnce(ctx context.Context, b *batch, through []*d
 	return nil
 }
 
-// failedBatch identifies the delivery that failed a batch. Its error is reported when it is redelivered
-// alone. The rollback is logged so that operators can see why batching is ineffective.
+// failedBatch identifies the delivery that failed a batch. The error is logged, since it may not recur when the
+// messages come alone.
 func (c *Transactional) failedBatch(ctx context.Context, b *batch, err error) {
 	if errors.Is(err, errCallTimeout) { // the call has no time for smaller ones, and the next would try the same batch
 		c.sharing.size.failed(1)
+	}
+	if cause, is := errors.AsType[*SinglesError](err); is {
+		c.sharing.rest()
+		c.ExplainSingles(ctx, cause.Why, cause.Advice)
+		return
 	}
 	if ctx.Err() != nil || errors.Is(err, errNotShared) { // neither is a message's fault
 		return
@@ -237,8 +244,21 @@ func (c *Transactional) failedBatch(ctx context.Context, b *batch, err error) {
 		c.sharing.rest() // as after a write that the store could not stop, which each smaller batch would repeat
 	}
 	c.sharing.size.failed(len(b.all))
-	c.LogFault(ctx, slog.LevelInfo, "batch is rolled back: its messages are redelivered, in smaller ones or alone", "messages", len(b.all), "class", c.classOf(err))
+	facts := []any{"messages", len(b.all), "class", c.classOf(err), "cause", mask.Pattern(err.Error())}
+	c.LogFault(ctx, slog.LevelInfo, "batch is rolled back: its messages are redelivered, in smaller ones or alone", facts...)
+	if !errors.Is(err, store.ErrUnavailable) && c.sharing.failed.Add(1)%unexplained == 0 {
+		c.LogFault(ctx, slog.LevelWarn, "batches keep failing, and no message fails alone", append(facts,
+			"next", "a batch can hold one entity several times, and locks its rows until it ends: sum or sort them first")...)
+	}
 }
+
+// unexplained is more failed batches than it takes to find one bad message among a thousand.
+const unexplained = 12
+
+// SinglesError is returned by [Batch].RunAll if its messages might have other effects than one by one. They then come so for a while.
+type SinglesError struct{ Why, Advice string }
+
+func (e *SinglesError) Error() string { return e.Why + ": " + e.Advice }
 
 // claimed returns the delivery with the given claim number.
 func (b *batch) claimed(number int) *delivery {

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"database/sql"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -38,6 +39,7 @@ type Config struct {
 	Wait, BusyHold, NackDelay              time.Duration
 	MaxAttempts, StoreRetries, Concurrency int
 	HandlerLeavesNoState                   bool
+	Isolation                              sql.IsolationLevel
 	Tracer                                 trace.Tracer
 	Logger                                 *slog.Logger
 	OnEvent                                func(context.Context, Event)

@@ -86,7 +86,7 @@ func (d *delivery) isCall() bool { return d.message == nil }
 // blankClaim returns what all claims of the consumer have in common.
 func (c *Core) blankClaim() store.Claim {
 	return store.Claim{
-		Consumer: c.identity, Wait: c.config.Wait,
+		Consumer: c.identity, Wait: c.config.Wait, Isolation: c.config.Isolation,
 		// The handler's own deadline comes first; this frees the key if it ignores that.
 		IdleTimeout: c.config.HandlerTimeout + c.config.HandlerTimeout/4,
 	}

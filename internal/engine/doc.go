@@ -34,7 +34,7 @@
 //	transactional.go  handle  with batch.go and claimahead.go
 //	leased.go         handle  take.go gets the record, lease.go keeps it, settle.go ends it, recovery.go is for unknown
 //	                          outcomes; with ledger.go, answer.go, owed.go, recipient.go and call.go
-//	endpoint.go       serve   has the records of a leased consumer, and no lease
+//	endpoint.go       serve   has the records of a leased consumer, and no lease; with flight.go
 //
 // # What they share
 //
@@ -48,6 +48,7 @@
 //	redrive.go    copies of dead letters
 //	forestall.go  a compensation that overtakes its intent
 //	command.go    a saga's command that is refused, and what must wait for another message
+//	isolation.go  the isolation level of a handler
 //	observe.go    verdicts that are reported, and not enforced
 //	retry.go      pauses and delays
 //	roles.go      what a store can do

@@ -3,16 +3,15 @@ package engine
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"sync"
 	"time"
 
-	"golang.org/x/sync/singleflight"
-
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/failpoint"
+	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -30,16 +29,17 @@ type Endpoint struct {
 	*Leased
 	answering store.Answering
 	waits     EndpointConfig
-	// running has the *flight of each claim that this process is working on. Its duplicates wait for that, and don't poll.
+	// running has the *flight of each claim that this process is working on.
 	running sync.Map
-	// lookups are shared, or one would take another for a running request.
-	lookups singleflight.Group
+	sized   sync.Once // see warnOfNoLimit
 }
 
 // EndpointConfig is what an endpoint needs beyond the configuration of its records.
 type EndpointConfig struct {
 	// BusyHold is how long a request waits for another with its key, and StoreTimeout how long for the store.
 	BusyHold, StoreTimeout time.Duration
+	// Isolation is the level of its handler's transaction.
+	Isolation sql.IsolationLevel
 }
 
 // NewEndpoint returns an endpoint with the records of l, which must not have been used. From then on, l reports itself as
@@ -52,14 +52,14 @@ func NewEndpoint(l *Leased, config EndpointConfig) (*Endpoint, error) {
 	}
 	l.endpoint = &Endpoint{Leased: l, answering: answering, waits: config}
 	l.reports.settings.Path, l.reports.settings.Lease, l.reports.settings.Recovery = "transactional", 0, ""
-	return l.endpoint, CheckHandlerTimeout(l.store, l.config.HandlerTimeout)
+	l.Core.config.Isolation = config.Isolation
+	return l.endpoint, errors.Join(CheckHandlerTimeout(l.store, l.config.HandlerTimeout), CheckIsolation(l.store, config.Isolation))
 }
 
-// Request is a call of an [Endpoint]. With the zero Key, Run gets a transaction and nothing is recorded.
+// Request is a call of an [Endpoint]. With the zero Key, Run gets a transaction and nothing is recorded. Its Tracking is then nil unless
+// the transaction holds no connection until it is used. After a conflict, Run is called again.
 type Request struct {
 	Input
-	// Repeatable means that Run may be called again after a conflict.
-	Repeatable bool
 	// BeforeCommit may be nil. Its error fails the commit; package consumertest uses that.
 	BeforeCommit func() error
 }
@@ -73,8 +73,10 @@ var errNoAnswering = fmt.Errorf("store: can't commit an answer with a handler's 
 // exchange is a request on its way to an answer.
 type exchange struct {
 	*leasedDelivery
-	repeatable, ran bool
-	beforeCommit    func() error // may be nil
+	ran          bool
+	beforeCommit func() error // may be nil
+	// unseen counts the runs that may have lost a conflict, on a driver that does not show it.
+	unseen int
 	// refusal is the error of a run whose answer is final, and has yet to be recorded.
 	refusal error
 	// stands means that the handler's own answer is the result.
@@ -83,29 +85,13 @@ type exchange struct {
 	flight *flight
 }
 
-// flight is a request that has its key.
-type flight struct {
-	ended chan struct{}
-	// until is when the store may have freed the key of a handler that hangs.
-	until time.Time
-}
-
-// rival returns the request of this process that has the key of x, or nil.
-func (n *Endpoint) rival(x *exchange) *flight {
-	found, _ := n.running.Load(x.claim.ID)
-	if other, runs := found.(*flight); runs && x.flight == nil && time.Now().Before(other.until) {
-		return other
-	}
-	return nil
-}
-
 func (x *exchange) hasKey() bool { return !x.keyless }
 
 // Handle takes a request to its outcome. The context of Run has the transaction. The end of ctx ends the waiting, and not Run.
 // An error of Run rolls back; if it is permanent, its answer is recorded all the same. The verdict is Proceed only if the
 // answer of the last call of Run may be sent.
 func (n *Endpoint) Handle(ctx context.Context, in Request) (Result, error) {
-	x := &exchange{leasedDelivery: n.newLeasedDelivery(in.Input), repeatable: in.Repeatable, beforeCommit: in.BeforeCommit}
+	x := &exchange{leasedDelivery: n.newLeasedDelivery(in.Input), beforeCommit: in.BeforeCommit}
 	if in.Key == (dedup.Key{}) {
 		x.keyless, x.claim.ID, x.stamp = true, x.holder, time.Time{}
 	}
@@ -130,11 +116,12 @@ func (n *Endpoint) Handle(ctx context.Context, in Request) (Result, error) {
 func (n *Endpoint) serve(ctx context.Context, x *exchange) error {
 	n.report(ctx, x.delivery)
 	n.readRestores(ctx)
+	n.sized.Do(func() { n.warnOfNoLimit(ctx) })
 	busy, retries := busyWait{hold: n.waits.BusyHold}, retries{left: n.config.StoreRetries}
 	conflicts := conflicts{within: n.config.HandlerTimeout}
 	for {
 		held, err := n.attempt(ctx, x)
-		mayRun := !x.ran || x.repeatable || x.refusal != nil
+		n.followLevel(ctx, x.delivery, err)
 		switch {
 		case x.stands:
 			return n.conclude(ctx, x, err)
@@ -143,7 +130,7 @@ func (n *Endpoint) serve(ctx context.Context, x *exchange) error {
 			return n.nack(ctx, x.delivery, x.event(EventFlooded), dedup.RetryAfter(err, time.Minute))
 		case errors.Is(err, ErrForeignKey):
 			return n.quarantine(ctx, x.delivery, dedup.ClassKeyReused, err)
-		case mayRun && !conflicts.haveLasted(err) && conflicts.again(ctx, err):
+		case !conflicts.haveLasted(err) && conflicts.again(ctx, err):
 		case err != nil && !x.ran && n.isWorthAnotherTry(err) && retries.again(ctx):
 		case err != nil:
 			return n.giveUp(ctx, x, err)
@@ -154,6 +141,14 @@ func (n *Endpoint) serve(ctx context.Context, x *exchange) error {
 		case !n.await(ctx, x, &busy):
 			return n.nack(ctx, x.delivery, x.event(EventBusy), dedup.RetryAfter(ErrBusy, time.Second))
 		}
+	}
+}
+
+// warnOfNoLimit is for a pool as sql.Open makes it. Clients choose how many requests run at once.
+func (n *Endpoint) warnOfNoLimit(ctx context.Context) {
+	if n.roles.onSQL && n.roles.limited != nil && n.roles.limited.MaxUnits() == 0 {
+		n.config.Logger.WarnContext(ctx, "the pool has no limit, so a burst of requests can take all connections of the database",
+			"consumer", n.config.Name, "next", "call SetMaxOpenConns")
 	}
 }
 
@@ -191,20 +186,12 @@ var errRefused = errors.New("the request is refused, and rolled back")
 
 // attempt takes a request through one transaction. If it does not get the key, the verdict says why.
 func (n *Endpoint) attempt(ctx context.Context, x *exchange) (*store.HeldRecord, error) {
-	if n.rival(x) != nil {
-		x.verdict = dedup.Busy
-		return nil, nil
-	}
-	unit, held, err := n.take(n.enter(ctx, x.delivery, claiming), x)
+	unit, held, err := n.takeOrShare(n.enter(ctx, x.delivery, claiming), x)
 	if n.leave(x.delivery, err); unit == nil {
 		return held, err
 	}
 	ctx = context.WithoutCancel(ctx)
 	defer func() { _ = unit.Rollback(ctx) }() // also after a panic
-	if x.flight == nil {
-		x.flight = &flight{make(chan struct{}), time.Now().Add(n.config.HandlerTimeout)}
-		n.running.Store(x.claim.ID, x.flight)
-	}
 	failpoint.Hit(failpoint.Claimed)
 	if x.refusal != nil {
 		return nil, cmp.Or(n.commit(ctx, x, unit, n.classOf(x.refusal), x.refusal.Error()), x.refusal)
@@ -225,20 +212,16 @@ func (n *Endpoint) take(ctx context.Context, x *exchange) (unit store.RecordUnit
 	defer cancel()
 	defer func() { n.noteStore(ctx, err) }()
 	claim := n.recordClaim(x.leasedDelivery)
+	if x.refusal != nil { // no handler runs
+		claim.Isolation = sql.LevelDefault
+	}
 	x.verdict = dedup.Proceed
 	unit, held, err = n.answering.BeginRecord(ctx, claim, nil)
-	switch x.isNew = held == nil; {
-	case held == nil:
+	if x.isNew = held == nil; x.isNew {
 		return unit, nil, err
-	case held.Scope == "": // it is in flight
-		x.verdict = dedup.Busy
-		return nil, held, nil
-	case n.foreign(x.leasedDelivery, held):
-		return nil, held, ErrForeignKey
 	}
-	x.verdict = n.decide(ctx, x.delivery, standingOf(held), held.Now)
-	if renews := x.verdict == dedup.Expired && n.config.Expired == dedup.NewGeneration; !renews && x.verdict != dedup.Retry {
-		return nil, held, nil
+	if replaces, err := n.judge(ctx, x, held); !replaces {
+		return nil, held, err
 	}
 	x.verdict, x.repeats = dedup.Busy, held.Reason == store.Repeated
 	if unit, _, err = n.answering.BeginRecord(ctx, claim, &held.Record); unit != nil {
@@ -247,9 +230,24 @@ func (n *Endpoint) take(ctx context.Context, x *exchange) (unit store.RecordUnit
 	return unit, held, err
 }
 
+// judge sets the verdict of a request whose key is held, and reports whether it may run in place of that record.
+func (n *Endpoint) judge(ctx context.Context, x *exchange, held *store.HeldRecord) (replaces bool, err error) {
+	switch {
+	case held.Scope == "": // it is in flight
+		x.verdict = dedup.Busy
+		return false, nil
+	case n.foreign(x.leasedDelivery, held):
+		return false, ErrForeignKey
+	}
+	x.verdict = n.decide(ctx, x.delivery, standingOf(held), held.Now)
+	return x.verdict == dedup.Retry || x.verdict == dedup.Expired && n.config.Expired == dedup.NewGeneration, nil
+}
+
 // handleIn runs the handler with inside, and ends its unit.
 func (n *Endpoint) handleIn(ctx, inside context.Context, x *exchange, unit store.RecordUnit) error {
-	x.ran = true
+	if x.ran = true; !x.hasKey() {
+		x.tx, _ = unit.(store.Tracking)
+	}
 	handlerCtx, writes := n.openSettlement(inside)
 	failure := n.work(handlerCtx, x.leasedDelivery)
 	late := errors.Is(context.Cause(inside), errHandlerTimeout)
@@ -267,16 +265,20 @@ func (n *Endpoint) handleIn(ctx, inside context.Context, x *exchange, unit store
 		fault = n.commit(ctx, x, unit, "", "")
 	}
 	final := failure != nil && dedup.ClassOf(failure) == dedup.ClassPermanent
+	unseen := errors.Is(fault, unavailable.ErrUnseen) // the answer is sent, and not stored: its cause may pass
 	switch {
 	case fault != nil && dedup.ClassOf(fault) == dedup.ClassPermanent && x.hasKey(): // a retry would repeat stray writes
 		return x.park(fault)
-	case failure == nil, errors.Is(fault, store.ErrConflict), final && errors.Is(fault, store.ErrUnavailable):
+	case failure == nil, errors.Is(fault, store.ErrConflict), (final || !x.hasKey()) && errors.Is(fault, store.ErrUnavailable):
 		return fault
 	case final && late: // it may have taken its timeout for the client's mistake
 		return errHandlerTimeout
+	case unseen && x.claim.Isolation > sql.LevelReadCommitted && x.unseen < spareRuns:
+		x.unseen++
+		return store.ErrConflict
 	case final && x.repeats: // it says nothing about the leased run before it
 		return x.park(failure)
-	case final && x.hasKey():
+	case final && x.hasKey() && !unseen:
 		x.refusal = failure
 		return errRefused
 	}
@@ -310,47 +312,21 @@ func (n *Endpoint) commit(ctx context.Context, x *exchange, unit store.RecordUni
 	return nil
 }
 
-func (n *Endpoint) wakeDuplicates(x *exchange) {
-	if x.flight != nil {
-		n.running.CompareAndDelete(x.claim.ID, x.flight)
-		close(x.flight.ended)
-		x.flight = nil
-	}
-}
-
-// await waits until the key may be free. It reports false when BusyHold is over, or the client has gone.
-func (n *Endpoint) await(ctx context.Context, x *exchange, busy *busyWait) bool {
-	n.wakeDuplicates(x)
-	left := n.waits.BusyHold - time.Since(x.began)
-	if left <= 0 {
-		return false
-	}
-	other := n.rival(x)
-	if other == nil {
-		return n.awaitClaim(ctx, x.delivery, busy)
-	}
-	n.enter(ctx, x.delivery, waiting)
-	defer n.leave(x.delivery, nil)
-	deadline.SleepOr(ctx, min(left, time.Until(other.until)), other.ended)
-	return ctx.Err() == nil
-}
-
 // whyUnknown is the error of a lookup that has found no record. A request that is running has none yet, and no known owner.
 func (n *Endpoint) whyUnknown(ctx context.Context, e *leasedDelivery) error {
 	if n.config.OwnerBound {
 		return ErrUnknownKey
 	}
-	_, err, _ := n.lookups.Do(string(e.claim.ID[:]), func() (any, error) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), n.waits.StoreTimeout) // others may wait for it
-		defer cancel()
-		claim := n.recordClaim(e)
-		claim.NewKeys = 0
-		unit, _, err := n.answering.BeginRecord(ctx, claim, nil)
-		if unit == nil {
-			return nil, cmp.Or(err, dedup.RetryAfter(ErrBusy, time.Second))
-		}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), n.waits.StoreTimeout)
+	defer cancel()
+	claim := n.recordClaim(e)
+	claim.NewKeys, claim.Isolation, claim.Looks = 0, sql.LevelDefault, true
+	unit, held, err := n.answering.BeginRecord(ctx, claim, nil)
+	if unit != nil {
 		_ = unit.Rollback(ctx) // it was only opened to look
-		return nil, ErrUnknownKey
-	})
-	return err
+	}
+	if held != nil {
+		return dedup.RetryAfter(ErrBusy, time.Second)
+	}
+	return cmp.Or(err, ErrUnknownKey)
 }

@@ -127,7 +127,9 @@ func (c *Core) leave(d *delivery, err error) {
 	d.spent[d.part] += took
 	switch {
 	case d.part == running:
-		raise(&c.reports.slowest, int64(took))
+		if !d.keyless { // it may be a stream of events
+			raise(&c.reports.slowest, int64(took))
+		}
 		if d.origin != nil {
 			d.origin.Returned()
 		}
@@ -193,7 +195,8 @@ func (c *Core) tellSubscriber(ctx context.Context, d *delivery, event *Event) {
 	switch {
 	case event.Kind == EventClaimed:
 		outcome = feedback.Worked
-	case event.Kind == EventFailed && event.Class != dedup.ClassCanceled, event.Deferred && event.Kind != EventBusy:
+	case event.Kind == EventFailed && event.Class != dedup.ClassCanceled, event.Deferred && event.Kind != EventBusy,
+		event.Kind == EventDead && event.Class == dedup.ClassExhausted && from.Lanes == nil && from.Deferral == nil:
 		outcome = feedback.Failed
 	}
 	from.Tell(outcome)

@@ -70,6 +70,7 @@ func (c *Core) unlessSelfCancelled(ctx context.Context, d *delivery, class dedup
 
 // recordFailure counts the failure, and dead-letters the message after its last attempt.
 func (c *Transactional) recordFailure(ctx context.Context, d *delivery, event Event, err error) error {
+	c.sharing.failed.Store(0)
 	letter := c.letterOfRun(d)
 	letter.Reason = c.reason(d, err)
 	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
@@ -152,6 +153,10 @@ func (c *Core) nack(ctx context.Context, d *delivery, event Event, err error) er
 		event.Kind, event.Class = EventBusy, ""
 	}
 	event.Deferred = c.deferFailed(ctx, d, event, err)
+	if !event.Deferred && c.isLastTry(d, event, err) {
+		d.origin.Last = false // the letter may fail too
+		return c.quarantine(ctx, d, dedup.ClassExhausted, fmt.Errorf("the broker would have deleted it before its next try: %w", err))
+	}
 	d.failed = new(event)
 	if c.tell(ctx, d, event); event.Deferred {
 		return nil
@@ -169,6 +174,12 @@ func (c *Core) nack(ctx context.Context, d *delivery, event Event, err error) er
 		return fmt.Errorf("consumer %s: %w", c.config.Name, err)
 	}
 	return fmt.Errorf("consumer %s: claim %s: %w", c.config.Name, d.claim.ID, err)
+}
+
+// isLastTry reports whether a message that has not taken effect must be kept as a dead letter, and the store may take one.
+func (c *Core) isLastTry(d *delivery, event Event, err error) bool {
+	return d.origin != nil && d.origin.Last && d.letter != nil && c.mayBury(d) && !d.message.Nested &&
+		event.Class != dedup.ClassCanceled && !errors.Is(err, store.ErrUnavailable)
 }
 
 // interrupted ends a delivery whose context ended while it waited.

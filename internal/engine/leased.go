@@ -57,6 +57,8 @@ func (l *Leased) Handle(ctx context.Context, in Input) (Result, error) {
 // leasedDelivery is one delivery to a leased consumer, with what it has learned from the stored record.
 type leasedDelivery struct {
 	*delivery
+	// tx is for the run of an endpoint; see [Request].
+	tx store.Tracking
 	request
 	foundRecord
 	restoreDoubt
@@ -257,7 +259,7 @@ func (l *Leased) run(ctx context.Context, e *leasedDelivery, o *owned, fresh boo
 // work runs the handler, whose answer it leaves in the delivery.
 func (l *Leased) work(ctx context.Context, e *leasedDelivery) error {
 	var err error
-	e.answer, err = e.run(l.enter(ctx, e.delivery, running), nil)
+	e.answer, err = e.run(l.enter(ctx, e.delivery, running), e.tx)
 	l.leave(e.delivery, err)
 	if err == nil {
 		l.handlersWorked(ctx)

@@ -80,6 +80,7 @@ func (c *Transactional) handle(ctx context.Context, d *delivery) (outcome error)
 				return outcome
 			}
 		case err != nil:
+			c.followLevel(ctx, d, err)
 			class := c.classOf(err)
 			if class == dedup.ClassInfrastructure && conflicts.haveLasted(err) { // like a wait for a lock that times out
 				class, err = dedup.ClassTransient, fmt.Errorf("conflicts have lasted %v: %w", conflicts.within, err)

@@ -2,6 +2,8 @@ package headers
 
 import (
 	"encoding/base64"
+	"maps"
+	"net/url"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -15,13 +17,59 @@ var (
 		"kafka_topic", "kafka_partition", "kafka_offset", "kafka_timestamp", "kafka_key", "kafka_attempt",
 		"nats_stream", "nats_sequence", "nats_delivered", "nats_timestamp", "nats_subject", "nats_msg_id",
 		"amqp_exchange", "amqp_routing_key", "amqp_redelivered", "amqp_message_id", "amqp_timestamp",
-		"sqs_message_id", "sqs_group", "sqs_receive_count", "sqs_timestamp",
+		"sqs_message_id", "sqs_group", "sqs_receive_count", "sqs_timestamp", SQSLimit,
 		"Oncebox-Outbox", "Oncebox-Ordering-Key", "Oncebox-Number", NATSRow, NATSEncoded, "oncebox_ordering_key",
 		"oncebox_redriven", Redrive, Restore, OnWire, Lane,
 		"x-death", "x-delivery-count", "x-acquired-count",
 	}
 	ofDeliveries = []string{"x-first-death-", "x-last-death-"} // prefixes
 )
+
+// SQSLimit is the size in bytes that a message's queue takes, if that is too little for a redriven copy.
+const SQSLimit = "sqs_size_limit"
+
+// identifying is the metadata of a delivery that is the same on each redelivery, so that a program may have made a key of it.
+var identifying = []string{
+	"kafka_topic", "kafka_partition", "kafka_offset", "kafka_timestamp", "nats_stream", "nats_sequence", "nats_timestamp", "nats_msg_id",
+	"amqp_message_id", "amqp_timestamp", "sqs_message_id", "sqs_timestamp",
+}
+
+// Original returns the value of [Copy].Original for a message, which may be a copy itself.
+func Original(metadata map[string]string, messageID string) string {
+	if sent := ParseCopy(metadata[Redrive]); sent.Original != "" && sent.isOf(messageID) {
+		return sent.Original
+	}
+	kept := make(url.Values)
+	for _, name := range identifying {
+		if value := metadata[name]; value != "" && len(value) <= longestOriginal {
+			kept.Set(name, value)
+		}
+	}
+	return kept.Encode()
+}
+
+// longestOriginal leaves out a value that would make the header too large.
+const longestOriginal = 255
+
+// AsOriginal returns the metadata from which a consumer reads the key of a copy that was redriven for it: that of the first delivery
+// is put back. It returns nil for any other message.
+func AsOriginal(metadata map[string]string, messageID, consumer string) map[string]string {
+	if metadata[Redrive] == "" {
+		return nil
+	}
+	sent := ParseCopy(metadata[Redrive])
+	if sent.Original == "" || sent.Consumer != consumer || !sent.isOf(messageID) {
+		return nil
+	}
+	kept, _ := url.ParseQuery(sent.Original) // what can't be read stays as it is
+	original := maps.Clone(metadata)
+	for _, name := range identifying {
+		if kept.Has(name) {
+			original[name] = kept.Get(name)
+		}
+	}
+	return original
+}
 
 // IsOfDelivery reports whether brokers, sinks or redrives add this metadata to describe one delivery, so that it
 // would be wrong for the next.

@@ -24,13 +24,20 @@ type Copy struct {
 	At time.Time
 	// First is when the message first became a dead letter, by the same clock; zero if that is not known.
 	First time.Time
+	// Original has what the broker said of the first delivery, such as its offset, as a URL query.
+	Original string
 }
+
+func (c Copy) isOf(messageID string) bool { return c.ID == "" || c.ID == Digest(messageID) }
 
 // String returns the value of the header [Redrive], which is a URL query.
 func (c Copy) String() string {
 	fields := url.Values{"for": {c.Consumer}, "topic": {c.Topic}, "id": {c.ID}, "at": {c.At.UTC().Format(time.RFC3339Nano)}}
 	if !c.First.IsZero() {
 		fields.Set("first", c.First.UTC().Format(time.RFC3339Nano))
+	}
+	if c.Original != "" {
+		fields.Set("original", c.Original)
 	}
 	return fields.Encode()
 }
@@ -40,13 +47,13 @@ func ParseCopy(value string) Copy {
 	fields, _ := url.ParseQuery(value)
 	at, _ := time.Parse(time.RFC3339Nano, fields.Get("at"))
 	first, _ := time.Parse(time.RFC3339Nano, fields.Get("first"))
-	return Copy{Consumer: fields.Get("for"), Topic: fields.Get("topic"), ID: fields.Get("id"), At: at, First: first}
+	return Copy{Consumer: fields.Get("for"), Topic: fields.Get("topic"), ID: fields.Get("id"), At: at, First: first, Original: fields.Get("original")}
 }
 
 // FailedBefore returns [Copy].First of a redriven message, and zero for any other, also if it has the headers of one.
 func FailedBefore(metadata map[string]string, messageID string) time.Time {
 	sent := ParseCopy(metadata[Redrive])
-	if sent.ID != "" && sent.ID != Digest(messageID) {
+	if !sent.isOf(messageID) {
 		return time.Time{}
 	}
 	return sent.First

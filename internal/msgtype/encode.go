@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
@@ -72,4 +73,24 @@ func (all *Registry) MayLackTenant(orderingKey string) bool {
 func (all *Registry) HasOrder(value any) bool {
 	pointer, err := PointerTo(value)
 	return err == nil && all.Of(pointer.Type()).order != nil
+}
+
+// IsStill reports whether a value that a handler may have changed is the one that was decoded into a pointer, and not that of another
+// message. With ownKey, two messages may have the same key fields. Where it can't tell, it reports false.
+func (all *Registry) IsStill(value any, decoded reflect.Value, ownKey bool) bool {
+	if now := reflect.ValueOf(value); now.Kind() == reflect.Pointer {
+		return now.Pointer() == decoded.Pointer()
+	}
+	if reflect.DeepEqual(value, decoded.Elem().Interface()) {
+		return true
+	}
+	k := all.Of(decoded.Type())
+	now, err := PointerTo(value)
+	if ownKey || k.key == nil || err != nil {
+		return false
+	}
+	key := k.inTenant(k.key)
+	is, err := key(now)
+	was, _ := key(decoded)
+	return err == nil && is == was
 }

@@ -109,6 +109,7 @@ type Type struct {
 	tenant        func(reflect.Value) string             // likewise
 	same          []compared
 	samePaths     []string
+	tagged        tags.Type
 	noFingerprint bool
 	hasFunctions  bool // the program's own read its values
 	plan          *payload.Plan
@@ -204,7 +205,7 @@ func newType(t reflect.Type, stored map[string]string) *Type {
 		k.name = t.Name()
 	}
 	k.plan, k.keyIsEntity = payload.PlanOf(t, tags.Paths(slices.Concat(tagged.Key, tagged.Same, tagged.Order, tagged.Version))), tagged.KeyIsEntity()
-	k.samePaths = tags.Paths(tagged.Same)
+	k.samePaths, k.tagged = tags.Paths(tagged.Same), tagged
 	k.noteTerms(tagged)
 	if len(tagged.Key) > 0 {
 		k.key = func(v reflect.Value) (string, error) { return tags.Join(tagged.Key, v, false) }

@@ -4,6 +4,7 @@ package ondemand
 
 import (
 	"context"
+	"log/slog"
 
 	"github.com/oncebox/oncebox/broker"
 )
@@ -15,6 +16,8 @@ type Service interface {
 	Call(ctx context.Context, deliver func(context.Context) error) error
 	// Tend is a call without messages, which also tidies the outbox, logs what needs an operator, and sweeps.
 	Tend(ctx context.Context) error
+	// Logger is that of the service's configuration.
+	Logger() *slog.Logger
 }
 
 // Replace is given the broker of a service, and returns one whose subscriptions fetch nothing.

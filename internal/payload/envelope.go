@@ -96,6 +96,7 @@ func (p *Plan) Unwrap(document []byte) (message []byte, described bool, err erro
 		}
 		content, err := e.open()
 		switch seen := p.weigh(e, content); {
+		case seen.taggedInside && seen.keyInBoth && !seen.taggedOutside && !p.has(e.content) && err == nil:
 		case seen.outer && !seen.inner && (!seen.keyInBoth || p.has(e.content)):
 			return document, true, nil
 		case err != nil:
@@ -126,6 +127,8 @@ type evidence struct {
 	// keyOutside means that the envelope fills a field that may be its key, and keyInBoth that the content does too. The wrong
 	// choice would then go unnoticed.
 	keyOutside, keyInBoth bool
+	// taggedInside means that only the content fills some tagged field, and taggedOutside that only the envelope does.
+	taggedInside, taggedOutside bool
 }
 
 func (p *Plan) weigh(e *envelope, content []byte) (seen evidence) {
@@ -134,6 +137,8 @@ func (p *Plan) weigh(e *envelope, content []byte) (seen evidence) {
 	hasTags := slices.ContainsFunc(p.fields, func(f *Field) bool { return f.tagged })
 	seen.outer = len(p.fields) == 0
 	for i, field := range p.fields {
+		seen.taggedInside = seen.taggedInside || field.tagged && inContent[i] && !inEnvelope[i]
+		seen.taggedOutside = seen.taggedOutside || field.tagged && inEnvelope[i] && !inContent[i]
 		switch counts := field.tagged || !hasTags; {
 		case inEnvelope[i]:
 			seen.outer = seen.outer || !inContent[i]

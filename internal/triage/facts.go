@@ -31,6 +31,8 @@ type Facts struct {
 	// Blocked counts the outbox messages that have been parked for long, and BlockedAt is when the first was, if known.
 	Blocked   int64
 	BlockedAt time.Time
+
+	lapse Lapse
 }
 
 // Store is what [Gather] needs. It also asks for [store.DeferralReader], [store.Staleness], [store.ReportFinder],
@@ -60,7 +62,7 @@ func Gather(ctx context.Context, st Store, reports store.ReportSet) (f Facts, er
 
 // Complete reads the other facts, once Whole, Outbox and Reports are set.
 func (f *Facts) Complete(ctx context.Context, st any) error {
-	for _, find := range []func(context.Context, any) error{f.FindStale, f.FindStreams, f.FindSagaLetters, f.FindInterrupted, f.CountBlocked, f.FindRestore} {
+	for _, find := range []func(context.Context, any) error{f.FindStale, f.FindStreams, f.FindSagaLetters, f.FindInterrupted, f.CountBlocked, f.FindRestore, f.FindCalls} {
 		if err := find(ctx, st); err != nil {
 			return err
 		}

@@ -127,6 +127,7 @@ func (f Facts) ofOutbox() []Need {
 	switch oldest := f.Outbox.Oldest(); {
 	case f.Outbox.Relays == 0 && NoRelay.exceeded(oldest):
 		needs = append(needs, NoRelay.state("outbox", f.Whole.Now.Add(-oldest), Age(oldest)))
+		needs[len(needs)-1].What += string(f.lapse)
 	case SlowOutbox.exceeded(oldest):
 		needs = append(needs, SlowOutbox.state("outbox", f.Whole.Now.Add(-oldest), Age(oldest)))
 	}

@@ -159,7 +159,7 @@ var Rules = []Rule{{
 }, {
 	Kind: NoRelay, says: "messages wait for %s, and no relay is alive", Urgent: true, passing: true,
 	Next: "outbox status", Alert: "OnceboxRelayMissing", Runbook: "relay-behind",
-	Then: "Nothing is published, and nothing is lost. Start the service that runs the relay.",
+	Then: "Nothing is published, and nothing is lost. Start the service that runs the relay, or schedule the call of its function.",
 }, {
 	Kind: SlowOutbox, After: time.Minute, says: "a message has waited for %s", Urgent: true,
 	Next: "outbox status", Alert: "OnceboxOutboxBehind", Runbook: "relay-behind",

@@ -19,6 +19,9 @@ import (
 // ErrFull marks the outage of a store that takes no new claims, but still answers for those that it has.
 var ErrFull = errors.New("the server is full")
 
+// ErrUnseen means that a handler's statement has failed, and the store can't see whether an outage was the cause.
+var ErrUnseen = errors.New("a statement has failed, and the driver does not show why")
+
 // Is reports whether a handler failed because any server that it uses is unavailable or refuses all
 // requests. (The store classifies its own errors.) It recognizes clients by their errors' methods and
 // texts, without importing them. An error about the message's data is the message's fault.

@@ -2,6 +2,7 @@ package memory
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 
@@ -29,6 +30,8 @@ func (s *Store) BeginRecord(ctx context.Context, claim store.RecordClaim, over *
 		return nil, found.Held(now), nil
 	case s.settling[claim.ID] != nil:
 		return nil, rules.InFlight(), nil
+	case claim.Looks:
+		return nil, nil, nil
 	case found != nil:
 		next = *found
 		err = next.Replace(claim, *over, now)
@@ -76,3 +79,7 @@ func (u *recordUnit) Rollback(context.Context) error {
 	}
 	return nil
 }
+
+// Bounds accepts every isolation level, so that a consumer can be tested as it is configured. No level isolates the values of a
+// [Tx]. See [store.Bounded].
+func (*Store) Bounds() store.Bounds { return store.Bounds{Isolation: sql.LevelSerializable} }

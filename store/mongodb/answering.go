@@ -38,11 +38,16 @@ func (s *Store) BeginRecord(ctx context.Context, claim store.RecordClaim, over *
 			if err := w.lockEarly(ctx, claim.ID); err != nil {
 				return err
 			}
+			if claim.Looks { // only a write finds the holder, so those who look take turns
+				if _, err := s.lock(ctx, digest("look", string(claim.ID[:]))); err != nil {
+					return err
+				}
+			}
 			refusal = u.hold(ctx, s)
 			return refusal
 		})
 		if refusal != nil {
-			return nil //nolint:nilerr // only a conflict on an ordering key is waited for
+			return nil //nolint:nilerr // only a conflict on a lock is waited for
 		}
 		return err
 	})

@@ -34,13 +34,14 @@ type pulse struct {
 	// adding is shared by those who add a session to the document. A beat removes sessions only if it has it alone.
 	adding sync.RWMutex
 
-	mu        sync.Mutex // guards the next six
+	mu        sync.Mutex // guards the next seven
 	beating   bool
 	open      map[*work]bool
 	sessions  map[string]time.Time // by their ID: when each was last used
-	abandoned []*work              // which may be open still
-	heard     time.Time            // of the last beat, or of waking
-	resumed   time.Time            // the end of the last long silence
+	spares    []spare
+	abandoned []*work   // which may be open still
+	heard     time.Time // of the last beat, or of waking
+	resumed   time.Time // the end of the last long silence
 
 	// Only beat uses these.
 	listed bool
@@ -118,6 +119,7 @@ func (s *Store) beat() {
 	if alone {
 		p.adding.Unlock()
 	}
+	written := alone && err == nil
 	if err == nil {
 		p.noteBeat()
 		suspects, err = s.endTheDead(ctx)
@@ -139,7 +141,8 @@ func (s *Store) beat() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.abandoned = append(p.abandoned, abandoned...)
-	if p.beating = len(p.sessions)+len(p.abandoned) > 0 || suspects; p.beating {
+	s.releaseSpares(ctx, written)
+	if p.beating = len(p.sessions)+len(p.abandoned)+len(p.spares) > 0 || suspects; p.beating {
 		time.AfterFunc(beatEvery, s.beat)
 	}
 }

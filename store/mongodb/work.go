@@ -72,7 +72,7 @@ type work struct {
 
 // start begins a transaction, which reaches the server with its first operation.
 func (s *Store) start() (*work, error) {
-	session, err := s.db.Client().StartSession(options.Session().SetCausalConsistency(false))
+	session, err := s.takeSession()
 	if err != nil {
 		return nil, err
 	}
@@ -357,7 +357,7 @@ func (w *work) end(ctx context.Context, known bool) {
 	_ = w.lent.AbortTransaction(ctx) // it only tells the driver
 	ended := known || w.s.finish(ctx, w.session) == nil
 	if w.s.unwatch(w, ended); ended {
-		w.session.EndSession(ctx)
+		w.s.endSession(ctx, w.session)
 	}
 }
 

@@ -11,7 +11,10 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/conflict"
+	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/records"
 )
@@ -19,12 +22,12 @@ import (
 // BeginRecord opens a unit of work that holds a key; see [store.Answering]. For a new key it adds no round trip to BEGIN
 // and COMMIT. Such units leave an eighth of the pool to others.
 func (s *Store) BeginRecord(ctx context.Context, claim store.RecordClaim, over *dedup.Record) (store.RecordUnit, *store.HeldRecord, error) {
+	if rules.IsKeyless(claim) {
+		u, err := s.prepareKeyless(ctx, claim)
+		return u, nil, err
+	}
 	return s.beginRecord(ctx, claim, over, s, func(key *records.Holding) (answeringUnit, db.Session, error) {
-		u, err := s.openUnit(ctx, key.Messages(), func(batch *pgx.Batch) {
-			for _, one := range key.First() {
-				one.Queue(batch)
-			}
-		})
+		u, err := s.openUnit(ctx, key.Messages(), claim.Isolation, queueAll(key.First()))
 		if u == nil {
 			return nil, nil, err
 		}
@@ -33,16 +36,25 @@ func (s *Store) BeginRecord(ctx context.Context, claim store.RecordClaim, over *
 	})
 }
 
+func queueAll(calls []db.Call) func(*pgx.Batch) {
+	return func(batch *pgx.Batch) {
+		for _, one := range calls {
+			one.Queue(batch)
+		}
+	}
+}
+
 // BeginRecord opens a unit of work that holds a key; see [store.Answering]. Such units leave an eighth of the pool to others.
 func (s *SQLStore) BeginRecord(ctx context.Context, claim store.RecordClaim, over *dedup.Record) (store.RecordUnit, *store.HeldRecord, error) {
 	return s.beginRecord(ctx, claim, over, s, func(key *records.Holding) (answeringUnit, db.Session, error) {
-		u, err := s.beginUnit(ctx, key.Messages(), key.Consumer)
+		u, err := s.beginUnit(ctx, key.Messages(), key.Consumer, claim.Isolation)
 		if err != nil {
 			return nil, nil, err
 		}
 		on := db.SQLSession{On: u.tx.Tx}
 		err = on.Run(ctx, key.First()...)
 		u.met(err)
+		u.earlier, _ = u.lastError()
 		return u, on, err
 	})
 }
@@ -52,10 +64,10 @@ type answeringUnit interface {
 	store.Unit
 	store.Watchful
 	unwatch()
-	wasEnded(ctx context.Context) bool
 	// commitAfter is Commit with the store's last statements.
 	commitAfter(ctx context.Context, last []db.Call) error
-	// failure returns a conflict or an outage that the handler is known to have met. Only Rollback may follow it.
+	// failure returns what is known of why the handler has failed: errEnded, a conflict, an outage, or unavailable.ErrUnseen.
+	// Only Rollback may follow it.
 	failure(ctx context.Context) error
 }
 
@@ -66,6 +78,12 @@ func (l *ledger) beginRecord(ctx context.Context, claim store.RecordClaim, over 
 	key, err := records.NewHolding(ctx, &l.recordPart, claim, over)
 	if err != nil {
 		return nil, nil, err
+	}
+	if opens, err := key.Look(ctx); err != nil {
+		return nil, nil, db.Unavailable("take record", l.db.Explain(err))
+	} else if !opens {
+		held, err := key.Instead(ctx)
+		return nil, held, err
 	}
 	leave, err := l.seats.take(ctx, pool)
 	if err != nil {
@@ -137,7 +155,22 @@ func (u *recordUnit) Settle(ctx context.Context, ending store.Ending) error {
 	if ending.Class != "" || len(last) == 0 { // its handler need not have written
 		u.unwatch()
 	}
-	return asConflict(u.commitAfter(ctx, last))
+	if err := u.commitAfter(ctx, last); err != nil {
+		return asRefusal(asConflict(err))
+	}
+	u.key.Count(ctx)
+	return nil
+}
+
+// asRefusal marks the error of a COMMIT at which a deferred constraint, a trigger or a queued statement has refused the handler's data.
+// Class 22 is "data exception", 23 "integrity constraint violation", and P0 is raised by PL/pgSQL.
+func asRefusal(err error) error {
+	state := db.SQLState(err)
+	ofData := strings.HasPrefix(state, "23") || strings.HasPrefix(state, "P0") || strings.HasPrefix(state, "22") && errors.Is(err, db.ErrQueued)
+	if ofData && !errors.Is(err, store.ErrAborted) && !errors.Is(err, store.ErrUnavailable) {
+		return fmt.Errorf("%w: %w", conflict.ErrAtCommit, err)
+	}
+	return err
 }
 
 func (u *recordUnit) Rollback(ctx context.Context) error {
@@ -145,11 +178,14 @@ func (u *recordUnit) Rollback(ctx context.Context) error {
 		return nil
 	}
 	defer u.end()
-	fault := errEnded
-	if !u.wasEnded(ctx) {
-		fault = u.failure(ctx)
+	fault, undone := u.failure(ctx), u.answeringUnit.Rollback(ctx)
+	if errors.Is(undone, db.ErrOwnFault) { // that is for a message, whose attempts are counted
+		undone = fmt.Errorf("%w: %w", store.ErrUnavailable, undone)
 	}
-	return cmp.Or(fault, u.answeringUnit.Rollback(ctx))
+	if errors.Is(fault, unavailable.ErrUnseen) {
+		return cmp.Or(undone, fault)
+	}
+	return cmp.Or(fault, undone)
 }
 
 // asConflict replaces an error after which the same request can run again at once. Class 40 is "transaction rollback".
@@ -167,16 +203,29 @@ func (u *unit) commitAfter(ctx context.Context, last []db.Call) error {
 	return u.Commit(ctx)
 }
 
-func (u *unit) failure(context.Context) error {
+func (u *unit) failure(ctx context.Context) error {
+	if u.wasEnded(ctx) {
+		return errEnded
+	}
 	u.shared.mu.Lock()
 	defer u.shared.mu.Unlock()
 	u.shared.troubles.catchUp(u.inner)
 	first := u.shared.troubles.first
 	if first == nil || u.shared.roles.changed && db.SQLState(first) == db.InsufficientPrivilege { // a tenant is meant to lack rights
-		return nil
+		return levelFault(u.level, u.shared.cause)
 	}
-	return asConflict(fmt.Errorf("%w: %w", store.ErrUnavailable, first))
+	return asTrouble(first)
 }
+
+// isTrouble reports whether a statement has failed for a reason that may pass. A message is blamed for its timeouts, and tried again.
+// A request's refusal would be final. Class 57 is "operator intervention", and XX "internal error".
+func isTrouble(err error) bool {
+	state := db.SQLState(err)
+	return db.Classify(err) == dedup.ClassInfrastructure || strings.HasPrefix(state, "57") || strings.HasPrefix(state, "XX") ||
+		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+}
+
+func asTrouble(err error) error { return asConflict(fmt.Errorf("%w: %w", store.ErrUnavailable, err)) }
 
 // troubles keeps the first failure that was not a request's fault, also one in a savepoint. The handler of a message would
 // return it. The methods do nothing on nil, and their caller holds the mutex of the transaction.
@@ -187,7 +236,7 @@ type troubles struct {
 }
 
 func (t *troubles) note(err error) {
-	if t != nil && err != nil && t.first == nil && db.Classify(err) == dedup.ClassInfrastructure {
+	if t != nil && err != nil && t.first == nil && isTrouble(err) {
 		t.first = err
 	}
 }

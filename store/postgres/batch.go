@@ -71,7 +71,7 @@ func (s *Store) beginBatch(ctx context.Context, claims []store.Claim, held []*st
 	if err != nil {
 		return nil, db.Unavailable("acquire connection", err)
 	}
-	u := &unit{conn: conn, end: s.end, store: s, strayWrites: strayWrites{use: &consumer.Use}}
+	u := &unit{conn: conn, end: s.end, store: s, strayWrites: strayWrites{use: &consumer.Use}, level: claims[0].Isolation}
 	b := &batch{unit: u, claims: claims, taken: known}
 	free, err := b.take(ctx, consumer.ID, allNew)
 	switch {
@@ -109,7 +109,7 @@ func (b *batch) take(ctx context.Context, consumer int16, allNew bool) (free int
 	for number, one := range b.claims {
 		idle, ids[number] = max(idle, one.IdleTimeout), one.ID
 	}
-	limited := store.Claim{IdleTimeout: idle}
+	limited := store.Claim{IdleTimeout: idle, Isolation: b.level}
 	b.patience = idle
 	session, err := b.store.from.DefaultsOf(ctx, conn)
 	if err != nil {

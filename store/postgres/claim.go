@@ -40,13 +40,13 @@ func (s *Store) begin(ctx context.Context, claim store.Claim, consumer *db.Regis
 	if err != nil {
 		return nil, nil, false, db.Unavailable("acquire connection", err)
 	}
-	u := &unit{conn: conn, end: s.end, store: s, strayWrites: strayWrites{use: &consumer.Use}, patience: claim.IdleTimeout}
+	u := &unit{conn: conn, end: s.end, store: s, strayWrites: strayWrites{use: &consumer.Use}, patience: claim.IdleTimeout, level: claim.Isolation}
 	taken, err := s.claim(ctx, u, claim, consumer.ID, inOneStep)
 	switch u.met(err); {
 	case err != nil && db.SQLState(err) == db.LockNotAvailable && claim.Wait > 0 && !claim.Consumer.Shadow:
 		return nil, inFlight(), false, u.Rollback(ctx)
 	case err != nil:
-		return nil, nil, false, errors.Join(db.Unavailable("claim", s.db.Explain(err)), u.Rollback(ctx))
+		return nil, nil, false, errors.Join(conflictAt(u.level, db.Unavailable("claim", s.db.Explain(err))), u.Rollback(ctx))
 	case taken:
 		return u, nil, false, nil
 	case claim.Consumer.Shadow:
@@ -244,6 +244,7 @@ func (l *ledger) claimSteps(claim store.Claim, consumer int16, failed bool) (s s
 			sql.claimInRing.step(claim, claim.At, consumer, id, fingerprint, failed),
 			sql.claimBesideRing.step(claim, claim.At, consumer, id, fingerprint, failed),
 		}
+		s.after = append(s.after, l.probeSteps(claim, consumer)...)
 	case waits:
 		s.inserts = []step{l.sql.claimAfterLock.step(claim, consumer, id, fingerprint, failed)}
 	default:

@@ -46,6 +46,9 @@ func (u *unit) goOn(claim store.Claim) *claimAhead {
 	if s.hooked || consumer == nil || !known || isLate || claim.Wait > 0 || claim.Consumer.Shadow || consumer.Duplicates.Prevail() || s.crowded() {
 		return nil
 	}
+	if db.IsStrict(u.level) || db.IsStrict(claim.Isolation) { // AND CHAIN keeps the level, and such a claim is looked up first
+		return nil
+	}
 	if claim.Entity != ([16]byte{}) { // it may have to wait for its entity, and so would the answer to COMMIT
 		return nil
 	}

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -99,7 +100,8 @@ func (l *ledger) claimAlso(ctx context.Context, on db.Session, own dedup.ClaimID
 	if claim.ID == own {
 		return nil, store.ErrOwnClaim
 	}
-	claim.Wait, claim.IdleTimeout = 0, 0 // the transaction has its limits
+	claim.Wait, claim.IdleTimeout = 0, 0    // the transaction has its limits
+	claim.Isolation = sql.LevelSerializable // as its level may be
 	if err := checkClaim(claim); err != nil {
 		return nil, err
 	}

@@ -193,6 +193,9 @@ const youngAge = RingMaxAge - time.Hour
 // takeOld takes the claims that readMany reported as in flight only because they are old, and returns
 // how many. run executes calls, in one round trip if it can.
 func (l *ledger) takeOld(claims []store.Claim, consumer int16, taken []bool, held []*store.Held, run func(calls ...db.Call) error) (more int, err error) {
+	if db.IsStrict(claims[0].Isolation) { // they come again alone
+		return 0, nil
+	}
 	old := func(number int) bool {
 		found, at := held[number], claims[number].At
 		return found != nil && found.Record.Status == dedup.Processing && !at.IsZero() && found.Now.Sub(at) >= youngAge
@@ -268,7 +271,7 @@ func (l *ledger) readMany(claims []store.Claim, taken []bool, held []*store.Held
 // transaction begins. A nil entry must be claimed.
 func (l *ledger) lookUpMany(ctx context.Context, claims []store.Claim, consumer *db.Registered) []*store.Held {
 	held := make([]*store.Held, len(claims))
-	if !consumer.Duplicates.Prevail() {
+	if !consumer.Duplicates.Prevail() && !db.IsStrict(claims[0].Isolation) {
 		return held
 	}
 	err := l.db.Query(ctx, func(on db.Session) error {

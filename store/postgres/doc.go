@@ -60,8 +60,8 @@
 //
 // # Clock and isolation level
 //
-// Decisions use the database's clock, through the schema's clock() function. Transactions require READ COMMITTED, and
-// request it unless it is the session's default: at a stricter level, a duplicate would be a serialization failure.
+// Decisions use the database's clock, through the schema's clock() function. Transactions are READ COMMITTED, whatever the
+// session's default is, unless a claim asks for a stricter level. That costs a message one more round trip, and a request two.
 //
 // # Batches
 //

@@ -98,7 +98,7 @@ type statements struct {
 // for its name. They are made at their first use, since most programs need those of a few days or none.
 type ringStatements struct {
 	claimYoung, claimInRing, claimBesideRing insertion
-	claimMany, giveBack                      string
+	claimMany, giveBack, probe               string
 	claimManyInRing, claimManyBesideRing     string
 	held                                     heldStatements
 }
@@ -150,6 +150,7 @@ func newRingStatements(inSchema func(string) string, day int) *ringStatements {
 		claimManyInRing: in(claimManyInRing), claimManyBesideRing: in(claimManyBesideRing),
 		giveBack: in(strings.ReplaceAll(giveBack, "oncebox.inbox", "oncebox.inbox_ring")),
 		held:     heldBy(heldClaimInRing, in),
+		probe:    in(probeRing),
 	}
 }
 

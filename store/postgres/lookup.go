@@ -27,7 +27,7 @@ const maxLookup = 500
 // lookUp returns the claim's record if a lookup is worthwhile and finds it committed. nil means that it
 // must be claimed. Errors also return nil: the claim will report them.
 func (l *ledger) lookUp(ctx context.Context, claim store.Claim, consumer *db.Registered) *store.Held {
-	if claim.Consumer.Shadow || !consumer.Duplicates.Prevail() {
+	if claim.Consumer.Shadow || !consumer.Duplicates.Prevail() && !db.IsStrict(claim.Isolation) {
 		return nil
 	}
 	table, sql := 0, l.sql.held.many

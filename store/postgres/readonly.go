@@ -64,7 +64,7 @@ func (u *unit) Fault(ctx context.Context, err error) error {
 	case denied && db.Classify(err).Counted():
 		return errRoleUnchecked
 	case !refusedWrite(err), !u.couldWrite():
-		return nil
+		return u.levelFault(err)
 	}
 	u.shared.mu.Lock()
 	own := u.shared.readOnly || refusesWrites(ctx, db.PgxSession{On: u.inner})
@@ -116,7 +116,7 @@ func (u *sqlUnit) Fault(ctx context.Context, err error) error {
 	case u.unchecked.Load() && db.Classify(err).Counted():
 		return errRoleUnchecked
 	case !refusedWrite(err), !u.couldWrite():
-		return nil
+		return u.levelFault(err)
 	case refusesWrites(ctx, db.SQLSession{On: u.tx}):
 		return db.ErrMadeReadOnly
 	}

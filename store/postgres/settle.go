@@ -3,6 +3,7 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
@@ -135,7 +136,7 @@ func (s *Store) leaveRoom(ctx context.Context) (done func()) {
 // openChange sends BEGIN and the statement in one round trip.
 func (s *Store) openChange(ctx context.Context, first db.Call, messages dedup.ClaimID) (changed, error) {
 	owned := false
-	u, err := s.openUnit(ctx, messages, func(batch *pgx.Batch) {
+	u, err := s.openUnit(ctx, messages, sql.LevelDefault, func(batch *pgx.Batch) {
 		db.Call{SQL: first.SQL, Args: first.Args, Each: noteOwned(first, &owned), Searches: true}.Queue(batch)
 	})
 	if u == nil {
@@ -147,20 +148,31 @@ func (s *Store) openChange(ctx context.Context, first db.Call, messages dedup.Cl
 
 // openUnit sends BEGIN and what first queues in one round trip. The unit is nil when there is no
 // connection; after any other error it is there to be rolled back.
-func (s *Store) openUnit(ctx context.Context, messages dedup.ClaimID, first func(batch *pgx.Batch)) (*unit, error) {
-	conn, err := s.from.Acquire(ctx)
-	if err != nil {
+func (s *Store) openUnit(ctx context.Context, messages dedup.ClaimID, level sql.IsolationLevel, first func(batch *pgx.Batch)) (*unit, error) {
+	u := &unit{end: s.end, store: s, level: level}
+	u.prepare(messages)
+	err := u.open(ctx, first)
+	if u.conn == nil {
 		return nil, err
 	}
-	u := &unit{conn: conn, end: s.end, store: s}
+	return u, err
+}
+
+// open is openUnit for a unit that is prepared.
+func (u *unit) open(ctx context.Context, first func(batch *pgx.Batch)) error {
+	conn, err := u.store.from.Acquire(ctx)
+	if err != nil {
+		return err
+	}
 	var batch pgx.Batch
-	batch.BeginTx(pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
+	batch.BeginTx(db.BeginAt(u.level))
 	first(&batch)
 	results := conn.Conn().SendBatch(ctx, &batch)
-	u.begin(results.Tx(), messages)
+	u.conn = conn
+	u.attach(results.Tx())
 	err = results.Close()
 	u.met(err)
-	return u, err
+	return err
 }
 
 // SettleRecord makes a record terminal, and runs write in the same transaction; see [store.Records].

@@ -141,7 +141,7 @@ func (s *SQLStore) Begin(ctx context.Context, claim store.Claim) (store.Unit, *s
 	if held := s.lookUp(ctx, claim, consumer); held != nil {
 		return nil, held, nil
 	}
-	u, err := s.beginUnit(ctx, claim.ID, consumer)
+	u, err := s.beginUnit(ctx, claim.ID, consumer, claim.Isolation)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -154,7 +154,7 @@ func (s *SQLStore) Begin(ctx context.Context, claim store.Claim) (store.Unit, *s
 	case errors.Is(err, store.ErrFutureTime):
 		return nil, nil, errors.Join(fmt.Errorf("claim: %w", err), u.Rollback(ctx))
 	case err != nil:
-		return nil, nil, errors.Join(db.Unavailable("claim", s.db.Explain(err)), u.Rollback(ctx))
+		return nil, nil, errors.Join(conflictAt(u.level, db.Unavailable("claim", s.db.Explain(err))), u.Rollback(ctx))
 	case held == nil || claim.Consumer.Shadow:
 		return u, held, nil
 	}
@@ -167,16 +167,16 @@ func (s *SQLStore) Begin(ctx context.Context, claim store.Claim) (store.Unit, *s
 
 // beginUnit opens a consumer's unit on a connection that it can inspect and close. Like db.BeginTx, it passes over
 // idle connections that turn out to be broken.
-func (s *SQLStore) beginUnit(ctx context.Context, claim dedup.ClaimID, consumer *db.Registered) (*sqlUnit, error) {
+func (s *SQLStore) beginUnit(ctx context.Context, claim dedup.ClaimID, consumer *db.Registered, level sql.IsolationLevel) (*sqlUnit, error) {
 	for left := s.pool.Stats().Idle; ; left-- {
 		conn, err := s.pool.Conn(ctx)
 		if err != nil {
 			return nil, db.Unavailable("acquire connection", err)
 		}
-		tx, err := beginOn(ctx, conn)
+		tx, err := beginOn(ctx, conn, level)
 		if err == nil {
 			u := s.newUnit(tx, claim)
-			u.conn, u.use = conn, &consumer.Use
+			u.conn, u.use, u.level = conn, &consumer.Use, level
 			return u, nil
 		}
 		_ = conn.Close() // BeginTx has closed a broken one
@@ -188,14 +188,17 @@ func (s *SQLStore) beginUnit(ctx context.Context, claim dedup.ClaimID, consumer 
 
 // beginTx waits for a connection and BEGIN until ctx ends, then detaches the transaction from ctx.
 // Otherwise database/sql would roll back when ctx ends, possibly while the handler is running.
-func (s *SQLStore) beginTx(ctx context.Context) (*sql.Tx, error) { return beginOn(ctx, s.pool) }
+func (s *SQLStore) beginTx(ctx context.Context) (*sql.Tx, error) {
+	return beginOn(ctx, s.pool, sql.LevelDefault)
+}
 
 func beginOn(ctx context.Context, on interface {
 	BeginTx(ctx context.Context, options *sql.TxOptions) (*sql.Tx, error)
-}) (*sql.Tx, error) {
+}, level sql.IsolationLevel,
+) (*sql.Tx, error) {
 	lasting, giveUp := context.WithCancel(context.WithoutCancel(ctx))
 	begun := context.AfterFunc(ctx, giveUp)
-	tx, err := on.BeginTx(lasting, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+	tx, err := on.BeginTx(lasting, &sql.TxOptions{Isolation: sqlLevel(level)})
 	switch {
 	case begun() && err == nil:
 		return tx, nil
@@ -218,6 +221,7 @@ type sqlUnit struct {
 	store *SQLStore
 	last  *db.Call // goes before COMMIT
 	turn  store.Turn
+	level sql.IsolationLevel // of its claim
 	ended bool
 	signs signs
 	strayWrites
@@ -228,8 +232,9 @@ type sqlUnit struct {
 	settles bool // it records the end of a leased intent
 	locks   bool // it began by locking the instance of a saga
 
-	conn   *sql.Conn // of a consumer's unit; nil: the transaction has one of the pool
-	before []db.Call // go before COMMIT in a batch
+	conn    *sql.Conn   // of a consumer's unit; nil: the transaction has one of the pool
+	before  []db.Call   // go before COMMIT in a batch
+	earlier serverError // the last of conn before the handler of an endpoint
 }
 
 // release gives the connection of a consumer's unit back, or closes it if it is [db.Useless].
@@ -300,7 +305,7 @@ func (u *sqlUnit) Commit(ctx context.Context) error {
 	if err != nil && refusedWrite(err) && u.couldWrite() {
 		return madeReadOnly(err)
 	}
-	return err
+	return cmp.Or(u.levelFault(err), err)
 }
 
 // finish is Commit, with a refused write as the server has reported it.

@@ -41,7 +41,7 @@ func (s *SQLStore) BeginBatch(ctx context.Context, claims []store.Claim) (store.
 		consumer.MetAll(held)
 		return nil, held, nil
 	}
-	u, err := s.beginUnit(ctx, dedup.ClaimID{}, consumer)
+	u, err := s.beginUnit(ctx, dedup.ClaimID{}, consumer, claims[0].Isolation)
 	if err != nil {
 		return nil, nil, err
 	}

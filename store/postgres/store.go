@@ -91,7 +91,8 @@ func (c Config) withDefaults() (Config, error) {
 //
 // Most of its methods are not listed here, but with the roles that it implements:
 //
-//   - consumers: [store.Inbox], [store.Appender], [store.Batches], [store.Limited], [store.Advising], [store.Distrusting]
+//   - consumers: [store.Inbox], [store.Appender], [store.Batches], [store.Limited], [store.Bounded], [store.Advising],
+//     [store.Distrusting]
 //   - relays: [store.Outbox], [store.HoldupReader], [store.RetryReader], [store.Listening]
 //   - leased consumers: [store.Records], [store.ProviderCalls], [store.Resolver]
 //   - sagas and sweepers: [store.Sagas], [store.Sweeping]
@@ -134,6 +135,7 @@ type ports interface {
 	store.Appender
 	store.Batches
 	store.Limited
+	store.Bounded
 	store.Advising
 	store.Distrusting
 

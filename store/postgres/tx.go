@@ -76,6 +76,7 @@ type shared struct {
 	exposed  exposure         // by Conn
 	catalog  *catalog.Catalog // nil unless a batch was asked for its leftovers
 	leftover string           // see [store.Leftovers]
+	open     func() error     // begins the transaction at its first use; nil if it has begun
 	troubles *troubles        // nil unless its handler answers with a status
 	roles    roleUse          // by handlers
 	handlers []managedTx      // of all claims, in their order; nil for one of WithTx
@@ -104,6 +105,13 @@ func (t *managedTx) ask(call func() error) error {
 	defer root.mu.Unlock()
 	if root.closed {
 		return root.reason
+	}
+	if open := root.open; open != nil {
+		root.open = nil
+		if err := open(); err != nil {
+			root.closed, root.reason = true, err
+			return err
+		}
 	}
 	if misfit(root.cause) && !root.given && root.inner.Conn().IsClosed() { // "conn closed" would pass for an outage
 		return root.cause

@@ -1,7 +1,9 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"time"
@@ -28,6 +30,7 @@ type unit struct {
 	last   *db.Call    // also goes with COMMIT
 	next   *claimAhead // follows it; nil for none
 	turn   store.Turn
+	level  sql.IsolationLevel // of its claim
 	ended  bool
 	strayWrites
 
@@ -46,13 +49,26 @@ func (u *unit) met(err error) { u.useless = u.useless || db.Useless(err) }
 
 // begin gives each claim the transaction.
 func (u *unit) begin(inner pgx.Tx, claims ...dedup.ClaimID) {
+	u.prepare(claims...)
+	u.attach(inner)
+}
+
+// attach gives the handlers the transaction of the unit's connection.
+func (u *unit) attach(inner pgx.Tx) {
 	session := db.LastDefaults(u.conn.Conn())
-	u.inner, u.shared.gists, u.shared.roles.watched = inner, u.store.gists, session.RoleFunctions || u.store.roles.unseen.Load() > 0
-	u.shared.setbacks = u.store.setbacks
+	u.inner, u.shared.roles.watched = inner, session.RoleFunctions || u.store.roles.unseen.Load() > 0
+	for number := range u.shared.handlers {
+		u.shared.handlers[number].inner = inner
+	}
+}
+
+// prepare makes a handler's transaction for each claim. They can't be used before attach.
+func (u *unit) prepare(claims ...dedup.ClaimID) {
+	u.shared.gists, u.shared.setbacks = u.store.gists, u.store.setbacks
 	u.shared.handlers = make([]managedTx, len(claims))
 	for number, claim := range claims {
 		tx := &u.shared.handlers[number]
-		tx.inner, tx.shared, tx.number, tx.outgoing.ids.Claim = inner, &u.shared, number, claim
+		tx.shared, tx.number, tx.outgoing.ids.Claim = &u.shared, number, claim
 		tx.outgoing.ids.Namespace = u.namespace()
 	}
 	u.tx = &u.shared.handlers[0]
@@ -87,7 +103,7 @@ func (u *unit) Commit(ctx context.Context) error {
 	if err != nil && refusedWrite(err) && u.couldWrite() && !u.shared.mayHaveSentLate() {
 		return madeReadOnly(err)
 	}
-	return err
+	return cmp.Or(u.levelFault(err), err)
 }
 
 // finish is Commit, with a refused write as the server has reported it.

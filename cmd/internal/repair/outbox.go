@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -31,6 +32,9 @@ func outboxStatusCommand() *cobra.Command {
 	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st store.Operator, _ []string) error {
 		state, err := st.State(ctx)
 		if err != nil {
+			return err
+		}
+		if _, err := triage.CountCalls(ctx, st, &state); err != nil {
 			return err
 		}
 		view, rows := cli.ViewOfOutbox(state), cli.Table{{"BUCKET", "RELAY", "EPOCH", "SAVED", "OLDEST"}}

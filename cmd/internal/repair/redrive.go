@@ -64,11 +64,17 @@ func redriveCommand() *cobra.Command {
 // relayAlive returns an error if no relay is running although one is needed.
 func relayAlive(ctx context.Context, s *cli.Session, st store.Operator, needed func(store.OutboxState) (bool, error)) error {
 	state, err := st.State(ctx)
+	var lapse triage.Lapse
+	if err == nil {
+		lapse, err = triage.CountCalls(ctx, st, &state)
+	}
 	if err != nil || state.Relays > 0 {
 		return err
 	}
 	is, err := needed(state)
-	if err == nil && is {
+	if err == nil && is && lapse != "" {
+		err = fmt.Errorf("no relay is alive%s, so nothing would be sent: schedule that call once a minute, or use --anyway and call it yourself", lapse)
+	} else if err == nil && is {
 		err = fmt.Errorf("no relay is alive, so nothing would be sent: start one, or use --anyway and then `%s`", s.Here("oncebox relay"))
 	}
 	return err

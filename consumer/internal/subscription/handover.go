@@ -1,6 +1,7 @@
 package subscription
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -13,6 +14,8 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/wiring"
 	"github.com/oncebox/oncebox/internal/bell"
+	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 )
 
 // Handover delivers a broker's messages to their handler, singly or in batches that the handler accepts.
@@ -23,6 +26,10 @@ type Handover[M any] struct {
 	Batch int
 	// NackDelay is the redelivery delay unless the consumer requests another.
 	NackDelay time.Duration
+	// Brake is nil unless the broker goes on past a nack, and no lanes obey a brake. While it is on, a message waits for its turn. With
+	// GivesBack, it is settled as Unseen instead.
+	Brake     *feedback.Brake
+	GivesBack bool
 	// Message builds a new message in ctx for each delivery. It returns nil if one can't be decoded.
 	Message func(ctx context.Context, one M) *message.Message
 	// Settle is called with each outcome, in order; away is the redelivery delay after a nack. It reports
@@ -61,7 +68,7 @@ func (h *Handover[M]) Deliver(ctx, stopping, patience context.Context, all []M) 
 		if alone >= 0 {
 			some = some[:min(max(alone, 1), len(some))]
 		}
-		if len(some) == 1 || stopping.Err() != nil {
+		if len(some) == 1 || stopping.Err() != nil || h.Brake != nil && h.Brake.On() {
 			goOn, next = h.one(ctx, stopping, patience, next, all)
 			all, alone, most = all[1:], alone-1, max(most, 2)
 			continue
@@ -120,6 +127,10 @@ func (h *Handover[M]) one(ctx, stopping, patience context.Context, first *letter
 	if first.msg == nil {
 		return h.Settle(all[0], Nacked, h.NackDelay), nil
 	}
+	note := flow.NoteOf(first.msg)
+	if wait := h.awaitTurn(stopping, note); wait > 0 {
+		return h.Settle(all[0], Unseen, wait), nil
+	}
 	var mu sync.Mutex // guards next and over: a handler may outlive its subscription
 	over := false
 	if len(all) > 1 && h.Batch <= 1 { // otherwise the next one is batched
@@ -134,6 +145,9 @@ func (h *Handover[M]) one(ctx, stopping, patience context.Context, first *letter
 		})
 	}
 	became, away := h.Output.deliver(stopping, patience, h.Log, first.msg, h.NackDelay)
+	if h.Brake != nil && became == Acked && note.Outcome() == feedback.Neutral {
+		h.Brake.Wasted(probeOf(note))
+	}
 	if h.noteRoom(first.feedback, became) == 0 && h.Batch > 1 && became == Acked && !h.Output.wiring.Explained.Load() {
 		h.Output.alone.Do(func() {
 			h.Log.Info("Batch has no effect: the handler takes one message at a time; batches need consumer.New, without observe mode or processors of cqrs", nil)
@@ -149,10 +163,30 @@ func (h *Handover[M]) one(ctx, stopping, patience context.Context, first *letter
 	return h.Settle(all[0], became.settled(), away), next
 }
 
+// awaitTurn gives a delivery the brake, and obeys that. It returns how long the message is to stay away, or 0 if it may start.
+func (h *Handover[M]) awaitTurn(stopping context.Context, note *flow.Note) time.Duration {
+	if h.Brake == nil {
+		return 0
+	}
+	for note.Brake = h.Brake; !note.Last; {
+		if wait := h.Brake.Ask(probeOf(note), h.NackDelay); wait == 0 || h.GivesBack || !deadline.Sleep(stopping, wait) {
+			return wait
+		}
+	}
+	return 0
+}
+
+func probeOf(note *flow.Note) feedback.Probe {
+	if note.Again {
+		return feedback.Retry
+	}
+	return feedback.New
+}
+
 // noteRoom records and returns how many messages the handler takes next, once it has answered.
-func (h *Handover[M]) noteRoom(feedback consumer.Feedback, became Outcome) (room int) {
+func (h *Handover[M]) noteRoom(said consumer.Feedback, became Outcome) (room int) {
 	if h.Batch > 1 && (became == Acked || became == Nacked) {
-		room = feedback.Room()
+		room = said.Room()
 		h.Output.room.Store(int32(room))
 	}
 	return room
@@ -178,11 +212,12 @@ func (h *Handover[M]) several(ctx, stopping, patience context.Context, some []M)
 	notes := make([]*flow.Note, len(messages))
 	for i, msg := range messages {
 		notes[i] = flow.NoteOf(msg)
+		notes[i].Brake = cmp.Or(notes[i].Brake, h.Brake)
 	}
-	feedback := consumer.FeedbackFor(batch)
+	said := consumer.FeedbackFor(batch)
 	became, away := h.Output.deliver(stopping, patience, h.Log, batch, h.NackDelay, notes...)
 	over := became == Acked || became == Nacked // else its handler may be running
-	room, suspect := h.noteRoom(feedback, became), feedback.ComesAlone()
+	room, suspect := h.noteRoom(said, became), said.ComesAlone()
 	for over && done < len(messages) && messages[done] != suspect && bell.Closed(messages[done].Acked()) {
 		if done++; !h.Settle(some[done-1], Acked, 0) {
 			return done, -1, false

@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/wiring"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 )
 
 // Outcome is the result of a delivery.
@@ -39,8 +40,12 @@ type Output struct {
 	room      atomic.Int32 // the handler's latest batch limit
 	singly    atomic.Int64 // batching is suspended until then, in Unix nanoseconds
 	hanging   hanging
+	brake     *feedback.Brake
 	alone     sync.Once // logs that the handler takes no batches
 }
+
+// Brake returns one for [Handover].Brake if the subscription is a service's, and has none from its deferral. Otherwise it returns nil.
+func (o *Output) Brake() *feedback.Brake { return o.brake }
 
 // roomFor returns how many messages the handler takes at once, from 1 to batch.
 func (o *Output) roomFor(batch int) int {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/internal/wiring"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 )
 
 // ErrClosed is returned by Subscribe after Close.
@@ -54,6 +55,9 @@ func (s *Set) Start(ctx context.Context, open Open) (<-chan *message.Message, er
 		}
 	})
 	output := &Output{messages: make(chan *message.Message), abandoned: &s.abandoned}
+	if told := feedback.SubscriptionOf(ctx); told.InService && told.Brake == nil {
+		output.brake = new(feedback.Brake)
+	}
 	output.wiring.Between = wiring.BeforeRouter(2)
 	run, err := open(opening, output)
 	opened()

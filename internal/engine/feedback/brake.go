@@ -8,7 +8,7 @@ import (
 )
 
 // Brake slows a subscription down while all its messages fail. Then the fault is not theirs, and they must not use up
-// their attempts. A partition that waits for its failing message does that by itself; lanes and deferral don't wait.
+// their attempts. A partition that waits for its failing message does that by itself; lanes, deferral and queues don't wait.
 //
 // The zero Brake is off. It is safe for concurrent use.
 type Brake struct {

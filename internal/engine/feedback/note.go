@@ -23,6 +23,8 @@ type Note struct {
 	Place Place
 	// Again means that the broker has delivered the message before, so a process may have died of it.
 	Again bool
+	// Last means that the broker is about to delete the message for its age, so that a nack would lose it.
+	Last bool
 	// Doubt stands in for Again where the broker does not count deliveries. It is how many new messages of the source
 	// may still be among those that its last owner was running when it died. Consumers count it down. Nil means 0.
 	Doubt *atomic.Int32
@@ -82,7 +84,7 @@ const (
 	Untold Outcome = iota
 	// Worked: the handler has succeeded.
 	Worked
-	// Failed: the handler has failed, and will get the message again.
+	// Failed: the handler has failed. With lanes or deferral, a last attempt is Neutral.
 	Failed
 	// Neutral: anything else.
 	Neutral

@@ -58,6 +58,9 @@ type Keyer interface {
 	HoldsUnread(ctx context.Context) bool
 	// BatchHandler is for package consumertest. It is nil unless the handlers were added with oncebox.HandleAll.
 	BatchHandler() func(context.Context, []*message.Message) error
+	// Sibling is for that package too. It returns the payload of another message of the same entity, which differs only in a field of its
+	// key. There is one for each number from 1 to 9. It returns nil if the payload can't be made.
+	Sibling(msg *message.Message, number int) []byte
 }
 
 // OwnKey is a consumer.Keyer.

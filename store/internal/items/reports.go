@@ -56,6 +56,7 @@ func (d *reportDoc) fields(c *codec) {
 type usage struct {
 	units, unused atomic.Int64
 	told          atomic.Bool
+	thinned       atomic.Int64 // when this process has last looked for needless reports, in Unix seconds
 }
 
 func (s *Store) usageOf(consumer string) *usage {
@@ -76,7 +77,7 @@ func (s *Store) ReportConsumer(ctx context.Context, told store.Report) error {
 	if _, err := s.register(ctx, told.Consumer); err != nil {
 		return err
 	}
-	return s.change(ctx, "report consumer", func(e *edit) error {
+	err = s.change(ctx, "report consumer", func(e *edit) error {
 		next := &reportDoc{Report: rules.NewReport(told, nil, e.at), IsLast: true}
 		before, err := load[reportDoc](ctx, e, next.key())
 		if before != nil {
@@ -89,6 +90,54 @@ func (s *Store) ReportConsumer(ctx context.Context, told store.Report) error {
 		e.write.Hasty = true
 		return err
 	})
+	if err == nil {
+		s.thinReports(ctx, told.Consumer.Name)
+	}
+	return err
+}
+
+const (
+	// endedKept is how many reports of ended processes a consumer keeps, beside one for each of its settings.
+	endedKept = 16
+	// thinnedAtOnce fits into one write.
+	thinnedAtOnce = 25
+)
+
+// thinReports removes reports of ended processes that say nothing new, since each look reads them all. A function may run in hundreds
+// of instances a day. A process does so with its first report, and then now and then.
+func (s *Store) thinReports(ctx context.Context, consumer string) {
+	now, last := s.now(), &s.usageOf(consumer).thinned
+	if now.Sub(time.Unix(last.Load(), 0)) < rules.ReportsCurrent {
+		return
+	}
+	last.Store(now.Unix())
+	docs, err := s.reportDocs(ctx, consumer)
+	slices.SortFunc(docs, func(a, b *reportDoc) int { return b.At.Compare(a.At) })
+	seen, ended := make(map[store.Settings]bool), 0
+	docs = slices.DeleteFunc(docs, func(d *reportDoc) bool {
+		settings := d.Settings
+		settings.Braking = false
+		known := seen[settings]
+		if seen[settings] = true; d.IsLast || d.Consumer.Name != consumer || d.Consumer.Shadow || d.Settings.Job != nil || !known || now.Sub(d.At) <= rules.ReportsCurrent {
+			return true
+		}
+		ended++
+		return ended <= endedKept
+	})
+	for some := range slices.Chunk(docs, thinnedAtOnce) {
+		if err == nil { // otherwise the next look goes on
+			err = s.change(ctx, "remove reports", func(e *edit) error {
+				for _, seen := range some {
+					if d, err := load[reportDoc](ctx, e, seen.key()); err != nil {
+						return err
+					} else if d != nil && d.At.Equal(seen.At) {
+						e.remove(d)
+					}
+				}
+				return nil
+			})
+		}
+	}
 }
 
 func (s *Store) reportDocs(ctx context.Context, consumer string) ([]*reportDoc, error) {

@@ -14,8 +14,8 @@ import (
 const (
 	// ReportsKept is how long the report of a silent process is kept, unless it is its consumer's last.
 	ReportsKept = 24 * time.Hour
-	// current is how much older than its consumer's last a report may be, and still count.
-	current = 10 * time.Minute
+	// ReportsCurrent is how much older than its consumer's last a report may be, and still count.
+	ReportsCurrent = 10 * time.Minute
 )
 
 // Name tells consumers apart.
@@ -56,7 +56,7 @@ func (c Consumer) State(all Reports) store.ConsumerState {
 		state.SeenAt = last.At
 	}
 	for _, one := range all {
-		if NameOf(one.Consumer) != NameOf(c.Consumer) || !one.At.After(state.SeenAt.Add(-current)) {
+		if NameOf(one.Consumer) != NameOf(c.Consumer) || !one.At.After(state.SeenAt.Add(-ReportsCurrent)) {
 			continue
 		}
 		if state.Progress = Earliest(state.Progress, one.Progress); !one.Stamp.IsZero() {
@@ -165,7 +165,7 @@ func currentOf(all []store.Reported) []store.Reported {
 	}
 	return slices.DeleteFunc(all, func(one store.Reported) bool {
 		name, job := NameOf(one.Consumer), one.Settings.Job
-		return latest[name].Sub(one.At) >= current && (job == nil || job != ranLast[name])
+		return latest[name].Sub(one.At) >= ReportsCurrent && (job == nil || job != ranLast[name])
 	})
 }
 

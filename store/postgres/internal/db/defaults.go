@@ -2,6 +2,7 @@ package db
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"strings"
@@ -93,13 +94,27 @@ func ForgetDefaults(conn *pgx.Conn, tag pgconn.CommandTag) {
 // limit that leaves the handler its time and frees the key not much later than asked.
 func (d Defaults) Suits(claim store.Claim) bool {
 	idle := time.Duration(d.idleMillis) * time.Millisecond
-	return d.readCommitted && claim.IdleTimeout > 0 && claim.IdleTimeout <= idle && idle <= 2*claim.IdleTimeout
+	return d.readCommitted && !IsStrict(claim.Isolation) && claim.IdleTimeout > 0 && claim.IdleTimeout <= idle && idle <= 2*claim.IdleTimeout
 }
 
 // Begin are the options of BEGIN for the claim.
 func (d Defaults) Begin(claim store.Claim) pgx.TxOptions {
 	if d.Suits(claim) {
 		return pgx.TxOptions{}
+	}
+	return BeginAt(claim.Isolation)
+}
+
+// IsStrict reports whether a transaction of this level has one snapshot for all its statements.
+func IsStrict(level sql.IsolationLevel) bool { return level > sql.LevelReadCommitted }
+
+// BeginAt returns the options of BEGIN for a claim's level.
+func BeginAt(level sql.IsolationLevel) pgx.TxOptions {
+	switch {
+	case level >= sql.LevelSerializable:
+		return pgx.TxOptions{IsoLevel: pgx.Serializable}
+	case IsStrict(level):
+		return pgx.TxOptions{IsoLevel: pgx.RepeatableRead}
 	}
 	return pgx.TxOptions{IsoLevel: pgx.ReadCommitted}
 }

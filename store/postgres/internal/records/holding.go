@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
@@ -36,6 +37,13 @@ SELECT (` + hasRecord + `) IS TRUE, (
   ORDER BY scope
   LIMIT 1) IS TRUE`
 
+// isLocked looks for the lock of a key without taking it. See https://www.postgresql.org/docs/current/view-pg-locks.html for its halves.
+const isLocked = `
+SELECT EXISTS (
+  SELECT FROM pg_locks
+  WHERE locktype = 'advisory' AND objsubid = 1 AND (classid::bigint << 32 | objid::bigint) = $1
+    AND database = (SELECT oid FROM pg_database WHERE datname = current_database()))`
+
 const insertEnded = `
 INSERT INTO oncebox.idempotency_store (
   claim_id, consumer, scope, idempotency_key, fingerprint, status, failure_class, last_error, completed_at, expires_at,
@@ -47,7 +55,13 @@ VALUES ($1, $2, $3, $4, $5, CASE WHEN $6 = '' THEN 'COMPLETED' ELSE 'FAILED' END
 // insertCounted counts the key after its record, as in takeRecord. Before the handler, it would make the requests of a scope take turns.
 const insertCounted = `
 WITH ended AS (` + insertEnded + `
-RETURNING consumer, scope)
+RETURNING consumer, scope)` + countEnded
+
+// countApart counts the key of a unit that has committed.
+const countApart = `
+WITH ended AS (SELECT $1::smallint AS consumer, $2::text AS scope)` + countEnded
+
+const countEnded = `
 INSERT INTO oncebox.idempotency_scope AS so_far (consumer, scope, minute, keys)
 SELECT consumer, scope, date_trunc('minute', oncebox.clock()), 1
 FROM ended
@@ -95,16 +109,49 @@ func (h *Holding) Messages() dedup.ClaimID {
 func (h *Holding) First() []db.Call {
 	s, claim := h.of, &h.claim
 	calls := []db.Call{question(&h.locked, lockKey, claim.ID.LockKey(s.db.Schema), db.Limit(claim.IdleTimeout))}
-	if h.over != nil || rules.IsKeyless(*claim) {
+	if !h.isNew() || db.IsStrict(claim.Isolation) {
 		return calls
 	}
-	if claim.NewKeys <= 0 {
-		return append(calls, question(&h.there, s.sql.hasRecord, db.UUIDOf(claim.ID)))
+	return append(calls, h.read())
+}
+
+func (h *Holding) isNew() bool { return h.over == nil && !rules.IsKeyless(h.claim) }
+
+// read asks whether the key has a record, and whether its scope may have another.
+func (h *Holding) read() db.Call {
+	s, claim := h.of, &h.claim
+	if claim.NewKeys <= 0 || claim.Looks {
+		return question(&h.there, s.sql.hasRecord, db.UUIDOf(claim.ID))
 	}
-	return append(calls, db.Call{
+	return db.Call{
 		SQL: s.sql.hasRecordOrFlood, Args: []any{db.UUIDOf(claim.ID), h.Consumer.ID, h.scope, claim.NewKeys},
 		Each: func(scan func(...any) error) error { return scan(&h.there, &h.flooded) },
-	})
+	}
+}
+
+// Look comes before BEGIN, and reports whether a unit is to be opened. It asks nothing unless the claim only looks, or its
+// transaction is strict. Such a one would conflict with all that write near its key.
+func (h *Holding) Look(ctx context.Context) (opens bool, err error) {
+	if !h.isNew() || !h.claim.Looks && !db.IsStrict(h.claim.Isolation) {
+		return true, nil
+	}
+	var calls []db.Call
+	taken := false
+	if h.claim.Looks {
+		calls = append(calls, question(&taken, isLocked, h.claim.ID.LockKey(h.of.db.Schema)))
+	}
+	err = h.of.db.Pipeline(ctx, append(calls, h.read())...)
+	h.locked = !taken
+	return !h.claim.Looks && !h.there && !h.flooded, err
+}
+
+// Count follows COMMIT. In a strict transaction, the count would make all requests of a scope conflict.
+func (h *Holding) Count(ctx context.Context) {
+	if h.isNew() && h.claim.NewKeys > 0 && db.IsStrict(h.claim.Isolation) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		defer cancel()
+		_ = h.of.db.Pipeline(ctx, db.Call{SQL: h.of.db.In(countApart), Args: []any{h.Consumer.ID, h.scope}}) // the request has taken effect
+	}
 }
 
 func question(answer *bool, sql string, args ...any) db.Call {
@@ -137,6 +184,8 @@ func (h *Holding) Instead(ctx context.Context) (*store.HeldRecord, error) {
 		return rules.InFlight(), nil
 	case h.flooded:
 		return nil, store.ErrFlooded
+	case h.claim.Looks:
+		return nil, nil
 	}
 	return nil, fmt.Errorf("take record: %w", store.ErrConflict)
 }
@@ -160,7 +209,7 @@ func (h *Holding) Last(ending store.Ending) ([]db.Call, error) {
 		db.UUIDOf(claim.ID), h.Consumer.ID, h.scope, h.key, claim.Fingerprint.Bytes(),
 		string(ending.Class), reasonText(ending.Reason), db.Seconds(claim.Consumer.Retention),
 	}, answerArgs(ending)...)}}
-	if claim.NewKeys > 0 {
+	if claim.NewKeys > 0 && !db.IsStrict(claim.Isolation) {
 		calls[0].SQL = s.sql.insertCounted
 	}
 	return calls, nil

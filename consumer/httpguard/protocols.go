@@ -1,0 +1,197 @@
+package httpguard
+
+import (
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"encoding/base64"
+	"encoding/binary"
+	"encoding/json"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+)
+
+// Some protocols report a failure under the status 200. A handler may speak several, and its client must not choose what commits.
+
+// codes are those of gRPC, by their number. Each has its name and its status in the protocol Connect; see
+// https://connectrpc.com/docs/protocol#error-codes. Only "canceled" differs: as a 499, it would be final.
+var codes = []struct {
+	name   string
+	status int
+}{
+	{"", 200},
+	{"canceled", 503},
+	{"unknown", 500},
+	{"invalid_argument", 400},
+	{"deadline_exceeded", 504},
+	{"not_found", 404},
+	{"already_exists", 409},
+	{"permission_denied", 403},
+	{"resource_exhausted", 429},
+	{"failed_precondition", 400},
+	{"aborted", 409},
+	{"out_of_range", 400},
+	{"unimplemented", 501},
+	{"internal", 500},
+	{"unavailable", 503},
+	{"data_loss", 500},
+	{"unauthenticated", 401},
+}
+
+// Why an answer may be a failure although it counts as a success.
+const (
+	doubtUnread = "its last frame can't be read"
+	doubtPartly = "it has both errors and results"
+)
+
+// statusWithin returns the status for which an answer of 200 stands.
+func (m *recording) statusWithin() (status int, doubt string) {
+	for name, values := range m.final {
+		if len(values) > 0 && strings.EqualFold(strings.TrimPrefix(name, http.TrailerPrefix), "Grpc-Status") {
+			status = max(status, statusOfCode(values[0]))
+		}
+	}
+	media := strings.ToLower(m.final.Get("Content-Type"))
+	switch {
+	case status != 0, m.dropped != nil:
+		return cmp.Or(status, http.StatusOK), ""
+	case strings.HasPrefix(media, "application/grpc-web-text"):
+		return statusInFrames(fromText(m.held), webTrailers, statusInTrailers)
+	case strings.HasPrefix(media, "application/grpc-web"):
+		return statusInFrames(m.held, webTrailers, statusInTrailers)
+	case strings.HasPrefix(media, "application/grpc"): // its client takes a missing status for a failure
+		return http.StatusInternalServerError, ""
+	case strings.HasPrefix(media, "application/connect+"):
+		return statusInFrames(m.held, endOfStream, statusInEnd)
+	case !m.whole: // a leased handler's error does not say whether it has had an effect
+		return http.StatusOK, ""
+	case strings.EqualFold(m.final.Get("Content-Encoding"), "gzip"):
+		return statusInJSON(unzipped(m.held))
+	}
+	return statusInJSON(m.held)
+}
+
+func statusOfCode(number string) int {
+	if code, err := strconv.Atoi(strings.TrimSpace(number)); err == nil && 0 <= code && code < len(codes) {
+		return codes[code].status
+	}
+	return http.StatusInternalServerError
+}
+
+// The flags of a frame. One of five bytes precedes each message: the flags, and its length.
+const (
+	compressed  = 0x01
+	endOfStream = 0x02
+	webTrailers = 0x80
+)
+
+// statusInFrames reads the frame that has the flag last. Without one, the call has failed.
+func statusInFrames(body []byte, last byte, read func(content []byte) int) (status int, doubt string) {
+	for len(body) >= 5 {
+		flags, length := body[0], int64(binary.BigEndian.Uint32(body[1:]))
+		if length > int64(len(body)-5) {
+			break
+		}
+		content := body[5 : 5+length]
+		if body = body[5+length:]; flags&last == 0 {
+			continue
+		}
+		if flags&compressed != 0 {
+			if content = unzipped(content); content == nil {
+				return http.StatusOK, doubtUnread
+			}
+		}
+		return read(content), ""
+	}
+	return http.StatusInternalServerError, ""
+}
+
+func statusInTrailers(content []byte) int {
+	for line := range strings.Lines(string(content)) {
+		if name, value, _ := strings.Cut(line, ":"); strings.EqualFold(name, "Grpc-Status") {
+			return statusOfCode(value)
+		}
+	}
+	return http.StatusInternalServerError
+}
+
+func statusInEnd(content []byte) int {
+	var end struct{ Error *struct{ Code string } }
+	if err := json.Unmarshal(content, &end); err == nil && end.Error == nil {
+		return http.StatusOK
+	}
+	for _, one := range codes[1:] {
+		if end.Error != nil && one.name == end.Error.Code {
+			return one.status
+		}
+	}
+	return http.StatusInternalServerError
+}
+
+// fromText decodes base64 that may have been padded after each frame.
+func fromText(text []byte) (body []byte) {
+	for part := range bytes.FieldsFuncSeq(text, func(r rune) bool { return r == '=' }) {
+		body, _ = base64.RawStdEncoding.AppendDecode(body, part) // what is missing then counts as a failure
+	}
+	return body
+}
+
+// unzipped returns nil unless content is gzip, of at most DefaultMaxBodyBytes.
+func unzipped(content []byte) []byte {
+	from, err := gzip.NewReader(bytes.NewReader(content))
+	if err == nil {
+		content, err = io.ReadAll(io.LimitReader(from, DefaultMaxBodyBytes+1))
+	}
+	if err != nil || len(content) > DefaultMaxBodyBytes {
+		return nil
+	}
+	return content
+}
+
+// statusInJSON finds the errors of JSON-RPC and GraphQL. Neither says whether one is final, so the answer is not stored. An answer
+// with any result is a success: its client would miss the effect.
+func statusInJSON(body []byte) (status int, doubt string) {
+	if !bytes.Contains(body, []byte(`"error`)) || !bytes.Contains(body, []byte(`"message"`)) {
+		return http.StatusOK, ""
+	}
+	if body = bytes.TrimSpace(body); body[0] != '[' {
+		body = append(append([]byte{'['}, body...), ']')
+	}
+	var all []map[string]json.RawMessage // both protocols have batches
+	if json.Unmarshal(body, &all) != nil {
+		return http.StatusOK, ""
+	}
+	var errs, results bool
+	for _, one := range all {
+		hasErrors, hasResults := outcomeOf(one)
+		errs, results = errs || hasErrors, results || hasResults
+	}
+	switch {
+	case !errs:
+		return http.StatusOK, ""
+	case results:
+		return http.StatusOK, doubtPartly
+	}
+	return http.StatusInternalServerError, ""
+}
+
+// outcomeOf takes whatever is not exactly a response of either protocol for a result.
+func outcomeOf(response map[string]json.RawMessage) (hasErrors, hasResults bool) {
+	if string(response["jsonrpc"]) == `"2.0"` {
+		hasErrors = bytes.HasPrefix(response["error"], []byte("{"))
+		return hasErrors, !hasErrors
+	}
+	var errs []struct{ Message *string }
+	var data map[string]json.RawMessage
+	delete(response, "extensions")
+	if len(response) != 2 || json.Unmarshal(response["errors"], &errs) != nil || len(errs) == 0 || errs[0].Message == nil ||
+		json.Unmarshal(response["data"], &data) != nil {
+		return false, true
+	}
+	for _, field := range data {
+		hasResults = hasResults || string(field) != "null"
+	}
+	return true, hasResults
+}

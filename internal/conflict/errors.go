@@ -1,0 +1,19 @@
+package conflict
+
+import (
+	"database/sql"
+	"errors"
+)
+
+// LevelError means that a handler has asked for another isolation level than its transaction has. It comes with store.ErrConflict.
+type LevelError struct {
+	// Next is the level with which to run it again.
+	Next sql.IsolationLevel
+}
+
+func (*LevelError) Error() string {
+	return "the handler sets another isolation level than its transaction has"
+}
+
+// ErrAtCommit means that the database has refused a handler's writes when the handler had returned, and would do so again.
+var ErrAtCommit = errors.New("a constraint or a trigger has refused the writes at COMMIT")

@@ -1,0 +1,40 @@
+package triage
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/destination"
+	"github.com/oncebox/oncebox/store"
+)
+
+// Lapse says for how long the scheduled calls of functions have stayed away, as the end of a sentence about a missing relay. It is
+// empty if there never was one.
+type Lapse string
+
+// CountCalls counts a recent scheduled call of a function as a relay, if the outbox has no other.
+func CountCalls(ctx context.Context, st any, state *store.OutboxState) (Lapse, error) {
+	clock, has := st.(interface {
+		Now(ctx context.Context) (time.Time, error)
+	})
+	if state.Relays > 0 || len(state.Buckets) == 0 || !has {
+		return "", nil
+	}
+	last, err := destination.LastCall(ctx, st)
+	if last.IsZero() || err != nil {
+		return "", err
+	}
+	now, err := clock.Now(ctx)
+	if ago := now.Sub(last); ago > Silent || err != nil {
+		return Lapse(fmt.Sprintf(" (the last scheduled call of a function was %s ago)", Age(ago))), err
+	}
+	state.Relays = 1
+	return "", nil
+}
+
+// FindCalls is [CountCalls], once Outbox is set.
+func (f *Facts) FindCalls(ctx context.Context, st any) (err error) {
+	f.lapse, err = CountCalls(ctx, st, &f.Outbox)
+	return err
+}

@@ -1,0 +1,93 @@
+package postgres
+
+import (
+	"cmp"
+	"database/sql"
+	"fmt"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/conflict"
+	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
+)
+
+// Above READ COMMITTED, all statements see the database as it was before the claim's lock. An insert still meets every row, so a
+// claim is taken once. What else relies on a later snapshot is done in another way:
+//
+//   - A claim is looked up first. If it is not there, a sweeper that has deleted it has also recorded its cutoff by then.
+//   - An old intent, which is not claimed in the ring, is inserted there for a moment; see probeRing.
+//   - An endpoint reads and counts its keys outside of the transaction, where its requests would conflict with each other.
+
+// Bounds says that a claim can ask for any isolation level; see [store.Bounded].
+func (*ledger) Bounds() store.Bounds { return store.Bounds{Isolation: sql.LevelSerializable} }
+
+// probeRing fails if the ring has the claim, and the snapshot does not show it.
+const probeRing = `
+INSERT INTO oncebox.inbox_ring (consumer, claim_id)
+SELECT $1, $2
+WHERE current_setting('oncebox_claim.locked') = 'true'
+ON CONFLICT DO NOTHING`
+
+// probeSteps follow the inserts of a claim. They are left out for an intent that is too young to have left the ring, by any clock.
+func (l *ledger) probeSteps(claim store.Claim, consumer int16) []step {
+	if !db.IsStrict(claim.Isolation) || time.Since(claim.At) < RingMaxAge/2 {
+		return nil
+	}
+	return []step{
+		{sql: `SAVEPOINT oncebox_probe`},
+		{l.sql.ring[db.RingDay(claim.At)]().probe, []any{consumer, db.UUIDOf(claim.ID)}},
+		{sql: `ROLLBACK TO SAVEPOINT oncebox_probe`},
+		{sql: `RELEASE SAVEPOINT oncebox_probe`},
+	}
+}
+
+// conflictAt is asConflict for a strict transaction. For any other, a conflict is rare, and is retried like an outage.
+func conflictAt(level sql.IsolationLevel, err error) error {
+	if db.IsStrict(level) {
+		return asConflict(err)
+	}
+	return err
+}
+
+// activeTransaction is the SQLSTATE of a SET TRANSACTION that follows the claim, unless it names the level that is in force.
+const activeTransaction = "25001"
+
+// levelFault returns a conflict if one of a handler's errors comes from its isolation level, and otherwise nil. The server does not say
+// which level a handler has asked for, so the runs try both.
+func levelFault(level sql.IsolationLevel, errs ...error) error {
+	for _, err := range errs {
+		switch state := db.SQLState(err); {
+		case state == activeTransaction && level != sql.LevelRepeatableRead:
+			next := sql.LevelSerializable
+			if level == next {
+				next = sql.LevelRepeatableRead
+			}
+			return fmt.Errorf("%w: %w", store.ErrConflict, &conflict.LevelError{Next: next})
+		case state == db.SerializationFailure && db.IsStrict(level):
+			return asConflict(err)
+		}
+	}
+	return nil
+}
+
+// sqlLevel is the level of BEGIN on database/sql.
+func sqlLevel(asked sql.IsolationLevel) sql.IsolationLevel {
+	return cmp.Or(asked, sql.LevelReadCommitted)
+}
+
+// levelFault is given the error of a handler or of COMMIT. Only a unit with a claim can have another level.
+func (u *unit) levelFault(err error) error {
+	if err == nil || u.use == nil {
+		return nil
+	}
+	u.shared.mu.Lock()
+	defer u.shared.mu.Unlock()
+	return levelFault(u.level, err, u.shared.cause)
+}
+
+func (u *sqlUnit) levelFault(err error) error {
+	if err == nil || u.use == nil {
+		return nil
+	}
+	return levelFault(u.level, err)
+}
