@@ -17,3 +17,9 @@ func (*LevelError) Error() string {
 
 // ErrAtCommit means that the database has refused a handler's writes when the handler had returned, and would do so again.
 var ErrAtCommit = errors.New("a constraint or a trigger has refused the writes at COMMIT")
+
+// StatementError is the cause of a handler's failure that only its transaction knows, since the handler has answered with a status.
+// It has only the text, whose class must not count.
+type StatementError struct{ Text string }
+
+func (e *StatementError) Error() string { return "a statement has failed: " + e.Text }

@@ -6,11 +6,13 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/failpoint"
+	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/store"
 )
@@ -282,7 +284,11 @@ func (n *Endpoint) handleIn(ctx, inside context.Context, x *exchange, unit store
 		x.refusal = failure
 		return errRefused
 	}
-	x.stands = true
+	if x.stands = true; fault != nil && !final {
+		n.LogFault(ctx, slog.LevelWarn, "a request has failed in its transaction, and is rolled back", "cause", mask.Pattern(fault.Error()))
+	} else if dedup.ClassOf(failure) == dedup.ClassTransient && !dedup.HadNoEffect(failure) {
+		n.LogFault(ctx, slog.LevelWarn, "a request has failed, and is rolled back", "cause", mask.Pattern(failure.Error()))
+	}
 	return failure
 }
 

@@ -3,6 +3,7 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"strings"
@@ -66,8 +67,8 @@ type answeringUnit interface {
 	unwatch()
 	// commitAfter is Commit with the store's last statements.
 	commitAfter(ctx context.Context, last []db.Call) error
-	// failure returns what is known of why the handler has failed: errEnded, a conflict, an outage, or unavailable.ErrUnseen.
-	// Only Rollback may follow it.
+	// failure returns what is known of why the handler has failed: errEnded, a conflict, an outage, unavailable.ErrUnseen or
+	// a conflict.StatementError. Only Rollback may follow it.
 	failure(ctx context.Context) error
 }
 
@@ -182,7 +183,7 @@ func (u *recordUnit) Rollback(ctx context.Context) error {
 	if errors.Is(undone, db.ErrOwnFault) { // that is for a message, whose attempts are counted
 		undone = fmt.Errorf("%w: %w", store.ErrUnavailable, undone)
 	}
-	if errors.Is(fault, unavailable.ErrUnseen) {
+	if _, own := errors.AsType[*conflict.StatementError](fault); own || errors.Is(fault, unavailable.ErrUnseen) {
 		return cmp.Or(undone, fault)
 	}
 	return cmp.Or(fault, undone)
@@ -212,9 +213,17 @@ func (u *unit) failure(ctx context.Context) error {
 	u.shared.troubles.catchUp(u.inner)
 	first := u.shared.troubles.first
 	if first == nil || u.shared.roles.changed && db.SQLState(first) == db.InsufficientPrivilege { // a tenant is meant to lack rights
-		return levelFault(u.level, u.shared.cause)
+		return handlersFault(u.level, u.shared.cause)
 	}
 	return asTrouble(first)
+}
+
+// handlersFault is given the error of a handler's statement that was no trouble, or nil.
+func handlersFault(level sql.IsolationLevel, err error) error {
+	if fault := levelFault(level, err); fault != nil || err == nil {
+		return fault
+	}
+	return &conflict.StatementError{Text: err.Error()}
 }
 
 // isTrouble reports whether a statement has failed for a reason that may pass. A message is blamed for its timeouts, and tried again.

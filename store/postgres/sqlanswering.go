@@ -67,7 +67,7 @@ func (u *sqlUnit) failure(ctx context.Context) error {
 	case !known, last.Code == db.InFailedTransaction: // a later statement of the handler has hidden the cause
 		return u.unseenFailure(ctx)
 	case !isTrouble(&last.PgError):
-		return levelFault(u.level, &last.PgError)
+		return handlersFault(u.level, &last.PgError)
 	case last.Code == db.InsufficientPrivilege: // the handler may have taken a tenant's role, which is meant to lack rights
 		return unavailable.ErrUnseen
 	}

@@ -147,8 +147,10 @@ func TestEndpoint_LetsItsHandlerSwitchRoles(t *testing.T) {
 			b.has(number, b.post(plain, number, created))
 		}
 		forbidden := guard.Handler(b.handler(func(ctx context.Context) int { return blaming(execute(ctx, `SET ROLE `+tenant), b.count(ctx, 0)) }))
-		require.Equal(t, b.post(forbidden, 2, refused), b.post(plain, 2, refused))
-		b.has(2)
+		answer := b.post(forbidden, 2, refused)
+		if b.has(2); b.at.Driver == "pgx" { // on database/sql, it may be the service that lacks the right
+			require.Equal(t, answer, b.post(plain, 2, refused))
+		}
 	}, "pgx", "sql")
 }
 
@@ -196,6 +198,6 @@ func TestEndpoint_TellsADeadlockFromARefusalOnDatabaseSQL(t *testing.T) {
 		}
 		survivesConflicts(b)
 		refusing := b.guard().Middleware(b.handler(func(ctx context.Context) int { return blaming(b.fail(ctx)) }))
-		require.Equal(t, b.post(refusing, 2, refused), b.post(refusing, 2, refused))
+		require.Equal(t, b.at.Driver == "sql", b.post(refusing, 2, refused) == b.post(refusing, 2, refused), "it is stored if its cause can be seen")
 	}, "sql", "pq")
 }

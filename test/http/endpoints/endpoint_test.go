@@ -38,7 +38,7 @@ func keepsPromises(t *testing.T, at place) {
 	for name, promise := range map[string]func(*bed){
 		"replay": replays, "failure": rollsBack, "refusal": storesRefusals, "duplicates": holdsDuplicates, "stream": sendsNothingEarly,
 		"switch": sharesKeysWithLeases, "keyless": runsWithoutAKey, "conflict": survivesConflicts, "expiry": expires, "owner": bindsKeys,
-		"hang": freesTheKeyOfAHungHandler,
+		"hang": freesTheKeyOfAHungHandler, "lookups": looksAlone,
 	} {
 		t.Run(name, func(t *testing.T) { promise(open(t, at)) })
 	}

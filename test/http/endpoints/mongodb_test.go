@@ -5,6 +5,7 @@ package endpoints_test
 import (
 	"context"
 	"crypto/rand"
+	"database/sql"
 	"errors"
 	"os"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/oncebox/oncebox/consumer/httpguard"
 	"github.com/oncebox/oncebox/store/mongodb"
 )
 
@@ -44,11 +46,12 @@ func openMongoDB(ctx context.Context, at place) (db database, err error) {
 
 func TestEndpoint_OnMongoDB(t *testing.T) {
 	t.Parallel()
-	at := place{"mongodb", os.Getenv("ONCEBOX_MONGODB_URL"), "test_" + rand.Text()}
+	at := place{Driver: "mongodb", Address: os.Getenv("ONCEBOX_MONGODB_URL"), Name: "test_" + rand.Text()}
 	require.NotEmpty(t, at.Address, "ONCEBOX_MONGODB_URL")
 	st, _ := open(t, at).store.(*mongodb.Store)
 	t.Cleanup(func() { _ = st.Database().Drop(context.WithoutCancel(t.Context())) })
 	require.NoError(t, errors.Join(st.Prepare(t.Context()), only(st.Database().Collection("orders").InsertMany(t.Context(), []bson.M{{"_id": 0}, {"_id": 1}}))))
+	require.ErrorIs(t, only(httpguard.NewTransactional(st, configure(isolated(sql.LevelSerializable)))), errors.ErrUnsupported)
 	keepsPromises(t, at)
 	t.Run("kills", func(t *testing.T) { survivesKills(t, at, 200, 1) })
 }
