@@ -71,9 +71,9 @@ var (
 func isURL(topic string) bool  { return strings.Contains(topic, "/") }
 func isFIFO(topic string) bool { return strings.HasSuffix(topic, ".fifo") }
 
-// regional finds the region in the URL of a queue at Amazon: sqs.REGION.amazonaws.com, also for FIPS, IPv6 and an endpoint in a VPC,
-// or the former REGION.queue.amazonaws.com.
-var regional = regexp.MustCompile(`^(?i)https?://(?:[^/]*\.)?(?:sqs(?:-fips)?\.([\w-]+)(?:\.vpce)?|([\w-]+)\.queue)\.(?:amazonaws\.(?:com|com\.cn|eu)|api\.aws)[:/]`)
+// regional finds the region in the URL of a queue: sqs.REGION.amazonaws.com, also for FIPS, an endpoint in a VPC and any other
+// domain, or the former REGION.queue.amazonaws.com.
+var regional = regexp.MustCompile(`^(?i)https?://(?:[^/]*\.)?(?:sqs(?:-fips)?\.((?:[a-z]+-){2,}\d+)|((?:[a-z]+-){2,}\d+)\.queue)\.`)
 
 // check refuses a topic that is no queue of the client's region. The SDK sends each request to its own endpoint, where only the path
 // of a URL counts. So a queue of the same name would get the messages.
