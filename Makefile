@@ -182,8 +182,8 @@ else
 endif
 
 .PHONY: histories
-histories: ## Draw lives of a service at random, and check the end of each message (ARGS='-histories 2000', ARGS='-against COMMIT'; upgrades: ARGS='-from COMMIT'; sagas: ARGS=-sagas; restores: ARGS=-restores)
-	@$(ENV) -postgres $(if $(filter -sagas -restores,$(ARGS)),-nats) -- go run ./test/random/$(or $(patsubst -%,%,$(filter -sagas -restores,$(ARGS))),histories) $(filter-out -sagas -restores,$(ARGS))
+histories: ## Draw lives of a service at random, and check the end of each message (ARGS='-histories 2000', ARGS='-against COMMIT', ARGS=-sqs; upgrades: ARGS='-from COMMIT'; sagas: ARGS=-sagas; restores: ARGS=-restores)
+	@$(ENV) -postgres $(if $(filter -sagas -restores,$(ARGS)),-nats) $(filter -sqs,$(ARGS)) -- go run ./test/random/$(or $(patsubst -%,%,$(filter -sagas -restores,$(ARGS))),histories) $(filter-out -sagas -restores,$(ARGS))
 
 .PHONY: surroundings
 surroundings: ## Inject database and broker faults into a small shop, and count its effects (ARGS='-only failover')

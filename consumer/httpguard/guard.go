@@ -120,6 +120,8 @@ func (g *Guard) serve(w http.ResponseWriter, r *http.Request, next http.Handler)
 	if made != nil && final(failure) && !reply.Recorded && err != nil {
 		cause := mask.Pattern(err.Error())
 		g.tally.Log(r.Context(), g.config.Logger, slog.LevelError, "settle", "request was handled, but its outcome is not recorded", "guard", g.config.Name, "cause", cause)
+	} else if !final(failure) && !dedup.HadNoEffect(failure) {
+		g.tally.Log(r.Context(), g.config.Logger, slog.LevelWarn, "failure", "a request has failed, and may have had an effect", "guard", g.config.Name, "cause", failure.Error())
 	}
 	switch {
 	case made == nil:

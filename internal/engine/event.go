@@ -210,7 +210,9 @@ func (c *Core) tellSubscriber(ctx context.Context, d *delivery, event *Event) {
 		c.config.Logger.InfoContext(ctx, line, "consumer", c.config.Name)
 	}
 	event.Lanes.Braking = from.Brake.On()
-	c.reports.noteBrake(event.Lanes.Braking, line != "")
+	if c.reports.noteBrake(event.Lanes.Braking, line != ""); line != "" && from.Deferral != nil {
+		c.reportBrake(d)
+	}
 	if lanes := from.Lanes; lanes != nil {
 		event.Lanes.Waiting, event.Lanes.Filled = lanes.Waiting, lanes.Filled
 		if !lanes.Floor.IsZero() {

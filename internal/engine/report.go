@@ -136,6 +136,17 @@ func (c *Core) report(ctx context.Context, d *delivery) {
 	c.retryReport(&settings, now, firstReportPause)
 }
 
+// reportBrake does not wait for the next message: all that are left may be deferred, and their retries send no report.
+func (c *Core) reportBrake(d *delivery) {
+	r := c.reports
+	if last := r.latest.Load(); last != nil {
+		settings := *last
+		if settings.Braking = r.braking(); r.latest.CompareAndSwap(last, &settings) {
+			c.retryReport(&settings, d.began.Sub(r.since).Truncate(time.Microsecond), firstReportPause)
+		}
+	}
+}
+
 // retryReport sends a report after a pause, and again after longer ones, until it is stored or a newer one replaces it.
 // It leaves out the tries that fall into an outage.
 func (c *Core) retryReport(settings *store.Settings, asOf, after time.Duration) {

@@ -226,6 +226,18 @@ func TestUnwrap_LeavesAnEnvelopeToTheTypeThatDescribesIt(t *testing.T) {
 	require.ErrorContains(t, err, `without a readable member "data"`)
 }
 
+func TestUnwrap_NeedsNoOptionalFieldThatTheEnvelopeHasToo(t *testing.T) {
+	t.Parallel()
+	type placed struct {
+		ID, Region, Source, Account string
+		Cents                       int
+	}
+	const detail = `{"id": "o1", "cents": 5}`
+	got, _, err := planOf[placed]("ID", "Cents").Unwrap([]byte(`{"id": "e1", "detail-type": "Placed", "source": "shop", "region": "eu-west-1", "detail": ` + detail + `}`))
+	require.NoError(t, err)
+	require.JSONEq(t, detail, string(got))
+}
+
 func TestNamesIn_ReadsTheHeadersOfOtherFrameworks(t *testing.T) {
 	t.Parallel()
 	for want, metadata := range map[string]map[string]string{

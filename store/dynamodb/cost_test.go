@@ -150,3 +150,18 @@ func TestListCalled_ReadsOnlyRecentRecords(t *testing.T) {
 	b.unannounce()
 	require.Equal(t, wanted, list(2))
 }
+
+func TestOverview_DoesNotReadTheReportsOfAllInstancesThatHaveEnded(t *testing.T) {
+	t.Parallel()
+	b := open(t, dynamodb.Config{})
+	for i := range byte(100) {
+		require.NoError(t, b.ReportConsumer(t.Context(), store.Report{Process: [16]byte{i}, Consumer: billing, Clock: time.Now()}))
+	}
+	b.Advance(time.Hour)
+	require.NoError(t, b.ReportConsumer(t.Context(), store.Report{Process: [16]byte{255}, Consumer: billing, Clock: time.Now()}))
+	_, read := b.cost(func() {
+		_, err := b.Overview(t.Context())
+		require.NoError(t, err)
+	})
+	require.Less(t, read, 50)
+}

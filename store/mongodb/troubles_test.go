@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/oncebox/oncebox/store/mongodb"
 	"github.com/oncebox/oncebox/store/storetest"
@@ -55,4 +56,21 @@ func (b bed) troubles(on *servers) storetest.Troubles {
 			return backend(bedIn(t, db, mongodb.Config{}), nil)
 		},
 	}
+}
+
+// A process that takes this one for dead kills the sessions that it has listed.
+func TestSessions_OfTransactionsDoNotGoToTheProgramsOwnQueries(t *testing.T) {
+	onBoth(t, func(t *testing.T, on *servers) {
+		b := bedIn(t, connect(t, on.options(t)).Database(on.database(t).Name()), mongodb.Config{})
+		unit, ctx := b.take("a")
+		listed := mongo.SessionFromContext(ctx).ID()
+		require.NoError(t, b.book(ctx, "a"))
+		require.NoError(t, unit.Commit(ctx))
+		for range 10 { // more than the driver's pool has
+			own, err := b.db.Client().StartSession()
+			require.NoError(t, err)
+			defer own.EndSession(t.Context())
+			require.NotEqual(t, listed, own.ID())
+		}
+	})
 }

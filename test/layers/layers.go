@@ -67,13 +67,14 @@ var layers = []*layer{
 	{
 		name: "brokers", servers: allBrokers + " sqs", programs: forBrokers,
 		packages: `consumer/kafka consumer/amqp consumer/sqlqueue consumer/redis outbox/sink/...
-			test/e2e test/e2e/redrive test/service test/service/pb test/faults/crash test/faults/surroundings test/random/order test/operations/logs`,
+			test/e2e test/e2e/redrive test/service test/service/pb test/service/guards test/faults/crash test/faults/surroundings test/random/order test/operations/logs`,
 		subjects: `broker/... consumer/kafka consumer/nats consumer/amqp consumer/sqlqueue consumer/redis consumer/internal/subscription
 			consumer/sqs outbox/sink/...`,
 	},
 	{
 		name: "sqs", servers: "postgres sqs", programs: []programs.Program{programs.Java},
 		packages: "consumer/sqs test/e2e/sqs",
+		guests:   map[string]string{"test/random/histories": `\w+_OnSQS`},
 		subjects: "consumer/sqs consumer/internal/subscription internal/ondemand",
 	},
 	{
@@ -130,8 +131,8 @@ const ofTheService = ". broker/... internal/msgtype/... internal/contract/..."
 // writtenFor are the tests that stand elsewhere than the packages or files that they are about. A change to those runs
 // them in full.
 var writtenFor = map[string]map[string]string{
-	ofTheService:            {"test/service": "Test", "test/random/histories": "Test", "test/random/histories/upgrades": "Test", "cmd/internal/design/files": "TestMake_"},
-	"internal/engine/...":   {"consumer": "Test", "consumer/httpguard": "Test"},
+	ofTheService:            {"test/service": "Test", "test/service/guards": "Test", "test/random/histories": "Test", "test/random/histories/upgrades": "Test", "cmd/internal/design/files": "TestMake_"},
+	"internal/engine/...":   {"test/service/guards": "Test", "consumer": "Test", "consumer/httpguard": "Test"},
 	"consumer/consumertest": {"test/service": "TestBilling_ TestPayments_", "cmd/internal/design/files": "TestMake_"},
 	"consumer/httpguard":    {"test/http/endpoints": "Test"},
 	"dedup/provider":        {"test/faults/crash": "TestPay_[^O]", "test/random/calls": "Test", "test/random/histories/upgrades": "Test"},
@@ -166,6 +167,7 @@ var shortForms = map[string]string{
 	"test/random/differential":       "TestDifferential_NoOptionChangesTheBooks$",
 	"test/random/histories":          "TestHistories_",
 	"test/random/histories/upgrades": "TestUpgrades_Keep",
+	"test/service/guards":            "TestTable_",
 	"test/service/lambda":            "TestLambda_(Answers|Holds|Instances|TheScheduled|Starts)",
 	"examples/lambda":                "TestFunction_IsOneFile",
 	"test/faults/failover":           "TestRelay_",

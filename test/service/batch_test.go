@@ -2,10 +2,12 @@ package service_test
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -223,4 +225,61 @@ func TestService_DefersTogetherWhatIsBehindAHeldKey(t *testing.T) {
 	mended.Store(true)
 	s.await("billing claimed", len(free)+len(stuck))
 	require.Equal(t, slices.Concat(free, stuck), s.book())
+}
+
+func TestHandleAll_KeepsEventsWithTheirMessagesHoweverItChangesItsSlice(t *testing.T) {
+	t.Parallel()
+	for name, one := range map[string]struct {
+		change func([]OrderPlaced) []OrderPlaced
+		shares bool
+	}{
+		"sorts": {change: func(all []OrderPlaced) []OrderPlaced { slices.Reverse(all); return all }},
+		"filters": {change: func(all []OrderPlaced) []OrderPlaced {
+			return slices.DeleteFunc(all, func(o OrderPlaced) bool { return o.Cents%2 == 1 })
+		}},
+		"edits": {shares: true, change: func(all []OrderPlaced) []OrderPlaced { all[0].Cents = 0; return all }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := setup(t).shop()
+			oncebox.HandleAll(s.Service, "billing", "orders", func(ctx context.Context, tx pgx.Tx, all []OrderPlaced) (err error) {
+				for i, o := range one.change(all) {
+					var cause OrderPlaced
+					err = errors.Join(err, json.Unmarshal(oncebox.MessageFrom(oncebox.ContextOf(ctx, i)).Payload, &cause), write(ctx, tx, cause.OrderID == o.OrderID))
+				}
+				return err
+			})
+			s.start()
+			all := make([]OrderPlaced, 40)
+			for i := range all {
+				all[i] = OrderPlaced{fmt.Sprint("o", i), int64(i)}
+			}
+			insertAll(s.bed, all)
+			s.await("billing claimed", len(all))
+			require.Equal(t, []string{"true"}, slices.Compact(s.book()))
+			require.Zero(t, s.count("billing failed"))
+			require.Equal(t, one.shares, s.transactionsOf("public.book") < len(all)/4)
+			require.NotEqual(t, one.shares, strings.Contains(s.log.String(), "sorted or filtered its slice"))
+		})
+	}
+}
+
+func TestHandleAll_ShowsAnErrorThatOnlyABatchHas(t *testing.T) {
+	s := setup(t).shop()
+	s.exec(`CREATE TABLE public.latest (cents bigint PRIMARY KEY)`)
+	oncebox.HandleAll(s.Service, "billing", "orders", func(ctx context.Context, tx pgx.Tx, all []OrderPlaced) error {
+		_, err := tx.Exec(ctx, `INSERT INTO public.latest SELECT 1 FROM generate_series(1, $1) ON CONFLICT (cents) DO UPDATE SET cents = 1`, len(all))
+		return err
+	})
+	s.start()
+	all := make([]OrderPlaced, 50)
+	s.until("it has warned", func() bool {
+		if s.count("billing claimed")%len(all) == 0 {
+			for i := range all {
+				all[i].OrderID = rand.Text()
+			}
+			insertAll(s.bed, all)
+		}
+		return strings.Contains(s.log.String(), "batches keep failing")
+	})
+	require.Regexp(t, `WARN msg="batches keep failing.*SQLSTATE 21000`, s.log.String())
 }

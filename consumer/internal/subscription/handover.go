@@ -26,10 +26,10 @@ type Handover[M any] struct {
 	Batch int
 	// NackDelay is the redelivery delay unless the consumer requests another.
 	NackDelay time.Duration
-	// Brake is nil unless the broker goes on past a nack, and no lanes obey a brake. While it is on, a message waits for its turn. With
-	// GivesBack, it is settled as Unseen instead.
-	Brake     *feedback.Brake
-	GivesBack bool
+	// Brake is nil unless the broker goes on past a nack, and no lanes obey a brake. While it is on, a message waits for its turn,
+	// unless the subscriber Returns it.
+	Brake   *feedback.Brake
+	Returns Returned
 	// Message builds a new message in ctx for each delivery. It returns nil if one can't be decoded.
 	Message func(ctx context.Context, one M) *message.Message
 	// Settle is called with each outcome, in order; away is the redelivery delay after a nack. It reports
@@ -127,9 +127,10 @@ func (h *Handover[M]) one(ctx, stopping, patience context.Context, first *letter
 	if first.msg == nil {
 		return h.Settle(all[0], Nacked, h.NackDelay), nil
 	}
-	note := flow.NoteOf(first.msg)
-	if wait := h.awaitTurn(stopping, note); wait > 0 {
-		return h.Settle(all[0], Unseen, wait), nil
+	note, id := flow.NoteOf(first.msg), first.msg.UUID
+	probe := h.probeOf(note, id)
+	if instead, away := h.awaitTurn(stopping, note, probe); away > 0 {
+		return h.Settle(all[0], instead, away), nil
 	}
 	var mu sync.Mutex // guards next and over: a handler may outlive its subscription
 	over := false
@@ -146,7 +147,9 @@ func (h *Handover[M]) one(ctx, stopping, patience context.Context, first *letter
 	}
 	became, away := h.Output.deliver(stopping, patience, h.Log, first.msg, h.NackDelay)
 	if h.Brake != nil && became == Acked && note.Outcome() == feedback.Neutral {
-		h.Brake.Wasted(probeOf(note))
+		h.Brake.Wasted(probe)
+	} else if h.Returns != NoneReturned && became == Nacked && note.Outcome() == feedback.Failed {
+		h.Brake.NoteTried(id)
 	}
 	if h.noteRoom(first.feedback, became) == 0 && h.Batch > 1 && became == Acked && !h.Output.wiring.Explained.Load() {
 		h.Output.alone.Do(func() {
@@ -163,24 +166,41 @@ func (h *Handover[M]) one(ctx, stopping, patience context.Context, first *letter
 	return h.Settle(all[0], became.settled(), away), next
 }
 
-// awaitTurn gives a delivery the brake, and obeys that. It returns how long the message is to stay away, or 0 if it may start.
-func (h *Handover[M]) awaitTurn(stopping context.Context, note *flow.Note) time.Duration {
-	if h.Brake == nil {
-		return 0
-	}
-	for note.Brake = h.Brake; !note.Last; {
-		if wait := h.Brake.Ask(probeOf(note), h.NackDelay); wait == 0 || h.GivesBack || !deadline.Sleep(stopping, wait) {
-			return wait
-		}
-	}
-	return 0
-}
+// Returned says which messages go back to their broker if a brake has no turn for them.
+type Returned int
 
-func probeOf(note *flow.Note) feedback.Probe {
-	if note.Again {
+const (
+	// NoneReturned is for a broker that may drop a message after too many deliveries. Since retries would keep all new messages
+	// waiting, they share their turns.
+	NoneReturned Returned = iota
+	// RetriesReturned are settled as Nacked, so that new messages get by.
+	RetriesReturned
+	// AllReturned are settled as Unseen.
+	AllReturned
+)
+
+// probeOf does not take a message that was only returned for a retry: it may be the one that succeeds.
+func (h *Handover[M]) probeOf(note *flow.Note, id string) feedback.Probe {
+	if h.Returns != NoneReturned && note.Again && h.Brake.HasTried(id) {
 		return feedback.Retry
 	}
 	return feedback.New
+}
+
+// awaitTurn gives a delivery the brake, and obeys that. If the message may start, away is 0.
+func (h *Handover[M]) awaitTurn(stopping context.Context, note *flow.Note, probe feedback.Probe) (instead Outcome, away time.Duration) {
+	if h.Brake == nil {
+		return Unseen, 0
+	}
+	for note.Brake = h.Brake; !note.Last; {
+		switch wait := h.Brake.Ask(probe, h.NackDelay); {
+		case wait > 0 && h.Returns == RetriesReturned && probe == feedback.Retry:
+			return Nacked, 10 * h.NackDelay
+		case wait == 0, h.Returns == AllReturned, !deadline.Sleep(stopping, wait):
+			return Unseen, wait
+		}
+	}
+	return Unseen, 0
 }
 
 // noteRoom records and returns how many messages the handler takes next, once it has answered.

@@ -17,6 +17,8 @@ type Brake struct {
 	mu   sync.Mutex // guards the rest
 	ids  [][16]byte // the messages that have failed since the last success
 	next [2]time.Time
+	// tried has such messages as their subscriber knows them, also those beyond brakeAt.
+	tried map[string]bool
 }
 
 // brakeAt is how many different messages must fail in a row. Even if half of all messages fail, that happens by chance
@@ -41,7 +43,7 @@ func (b *Brake) Note(id [16]byte, outcome Outcome) (line string) {
 	defer b.mu.Unlock()
 	was := b.On()
 	if outcome == Worked {
-		b.ids, b.next = b.ids[:0], [2]time.Time{}
+		b.ids, b.next, b.tried = b.ids[:0], [2]time.Time{}, nil
 	} else if !was && !slices.Contains(b.ids, id) {
 		b.ids = append(b.ids, id)
 	}
@@ -90,4 +92,27 @@ func (b *Brake) Wasted(probe Probe) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.next[probe] = time.Time{}
+}
+
+// mostTried is what three hours of probes add. Beyond it, some retries count as new once more.
+const mostTried = 10_000
+
+// NoteTried takes the ID of a message that has failed.
+func (b *Brake) NoteTried(id string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.tried == nil || len(b.tried) >= mostTried {
+		b.tried = make(map[string]bool)
+	}
+	b.tried[id] = true
+}
+
+// HasTried reports whether the brake is on, and a message with this ID has failed since the last success.
+func (b *Brake) HasTried(id string) bool {
+	if !b.On() {
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.tried[id]
 }

@@ -19,7 +19,9 @@ import (
 
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/broker/sqlqueue"
 	"github.com/oncebox/oncebox/consumer"
+	tables "github.com/oncebox/oncebox/consumer/sqlqueue"
 	"github.com/oncebox/oncebox/consumer/sqs"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/namespace"
@@ -337,4 +339,46 @@ func TestBroker_HorizonIsTheRetentionAndThatOfADeadLetterQueue(t *testing.T) {
 		require.Equal(t, want, horizon)
 	}
 	require.Zero(t, b.wire.Counts()["CreateQueue"])
+}
+
+func TestService_ARedriveKeepsAKeyThatIsSQSsMessageID(t *testing.T) {
+	b := setup(t, standard)
+	s := b.shop().reading("billing", b.queue.Name)
+	s.broken.Store(true)
+	s.Configure(func(c *oncebox.Settings) { c.NoDefer, c.Key = true, consumer.Metadata("sqs_message_id") })
+	require.NoError(t, s.start())
+	b.send("", order("o1"))
+	letter := s.letter()
+	s.broken.Store(false)
+	b.fail(sending, sqstest.Lost, 1) // so the SDK sends it twice
+	s.redrive(letter)
+	b.until("it was sent twice", func() bool { return b.wire.Counts()[sending] == 2 && len(s.book.all()) > 0 })
+	require.Equal(t, []string{"o1"}, s.booked(1))
+}
+
+func TestService_KeepsALetterWhoseCopyItsQueueWouldRefuse(t *testing.T) {
+	b := setup(t, standard)
+	b.pretend(map[string]string{"MaximumMessageSize": "4096"})
+	s := b.shop().reading("billing", b.queue.Name)
+	s.broken.Store(true)
+	s.Configure(redriveThroughTheQueue)
+	require.NoError(t, s.start())
+	b.send("", order("o1")+strings.Repeat(" ", 3900))
+	_, err := s.Store().Redrive(t.Context(), store.RedriveOrder{LetterOrder: store.LetterOrder{Letter: s.letter().ID, Who: "operator", Why: "fixed"}})
+	require.ErrorContains(t, err, "too large for its queue")
+	s.letter()
+}
+
+func TestService_AMoveToSQSFromAnotherBrokerIsRefused(t *testing.T) {
+	b := setup(t, standard)
+	db := pgtest.Migrated(t)
+	old := b.shopOn(db, sqs.Broker{})
+	old.Service = oncebox.New(oncebox.Pool(db.Pool, postgres.Config{Schema: db.Schema}), oncebox.Config{
+		Broker: sqlqueue.Broker{Create: true, Subscriber: tables.Config{Schema: "public"}}, NoSignals: true, Logger: b.logger(),
+	})
+	ctx, stop := context.WithCancel(t.Context())
+	oncebox.Handle(old.Service, "billing", b.queue.Name, func(context.Context, pgx.Tx, OrderPlaced) error { stop(); return nil })
+	require.NoError(t, old.append(b.queue.Name, OrderPlaced{"o1"}))
+	require.NoError(t, old.Run(ctx))
+	require.ErrorContains(t, b.shopOn(db, sqs.Broker{}).reading("billing", b.queue.Name).start(), "has read from the broker sqlqueue, and now reads from sqs")
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"database/sql"
 	"reflect"
 	"strings"
 	"sync"
@@ -125,6 +126,8 @@ var options = []*option{
 	{part: part{name: "owners"}, percent: 40, wire: func(w *wiring) {
 		w.owners, w.consumer.Key = true, consumer.InScope(consumer.Metadata("owner"), w.consumer.Key)
 	}},
+	{part: only(isLevel, "serializable"), percent: 15, wire: func(w *wiring) { w.consumer.Isolation = sql.LevelSerializable }},
+	{part: only(isLevel, "repeatable-read"), percent: 8, wire: func(w *wiring) { w.consumer.Isolation = sql.LevelRepeatableRead }},
 	{part: part{name: "store-retries"}, percent: 10, wire: func(w *wiring) { w.consumer.StoreRetries = 1 }},
 	{part: part{name: "wait"}, percent: 5, wire: func(w *wiring) { w.consumer.Wait = time.Second }},
 	{part: part{name: "tracer"}, percent: 5, wire: func(w *wiring) { w.consumer.Tracer = noop.NewTracerProvider().Tracer("shop") }},

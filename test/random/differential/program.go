@@ -87,6 +87,7 @@ const (
 	isForm
 	isMode
 	isPoolSize
+	isLevel
 	isBatch
 )
 

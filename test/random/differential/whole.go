@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"database/sql"
 	"log/slog"
 	"slices"
 	"strconv"
@@ -28,7 +29,11 @@ var wholeForms = []*option{
 	whole("service-handle-all", 6, form{routes: billing}, handler{consumer: "billing", book: "billing", takesAll: true}),
 	whole("service-handle-all-two-types", 4, form{routes: billing, typed: true, kinds: kindsAreIntents},
 		handler{consumer: "billing", book: "billing", takesAll: true}, handler{consumer: "billing", book: "billing", takesAll: true, ofPaid: true}),
-	endpointForm("endpoint"),
+	whole("service-handle-all-sorted", 4, form{routes: billing}, handler{consumer: "billing", book: "billing", takesAll: true, sorts: true}),
+	endpointForm("endpoint", 5, plainHTTP),
+	endpointForm("endpoint-late", 3, lateHTTP),
+	endpointForm("endpoint-grpc", 2, grpc),
+	endpointForm("endpoint-fail", 2, ownProtocol),
 	whole("service-leased", 4, form{routes: billing}, handler{consumer: "billing", book: "billing", leased: true}),
 	whole("service-command", 6, commandForm, handler{consumer: "billing", book: "billing", commands: true}),
 	whole("service-command-leased", 3, commandForm, handler{consumer: "billing", book: "billing", commands: true, leased: true}),
@@ -45,6 +50,7 @@ type handler struct {
 	consumer, book string
 	ofPaid, leased bool
 	takesAll       bool
+	sorts          bool // in place, before it calls ContextOf
 	commands       bool
 	group          bool // it is a group of package cqrs, with both types
 	ignores        []string
@@ -92,7 +98,7 @@ func build[Tx any](s *service, db oncebox.Database[Tx], all []handler) *oncebox.
 		c.Key, c.Fingerprint, c.Version = nil, nil, nil // the types have them
 		c.Defer, c.NoDefer, c.Concurrency = s.deferConfig(), s.defers == nil, min(s.lanes, int(s.connections))
 		if all[0].leased {
-			c.Wait, c.Lease = 0, 5*time.Second
+			c.Wait, c.Lease, c.Isolation = 0, 5*time.Second, sql.LevelDefault
 		}
 	})
 	s.publish = func(ctx context.Context, event any) error { return oncebox.Publish(ctx, eventTopic, event) }
@@ -138,6 +144,9 @@ func addTyped[T, Tx any](s *service, whole *oncebox.Service[Tx], h handler) {
 		return
 	}
 	oncebox.HandleAll(whole, h.consumer, topic, func(ctx context.Context, tx Tx, all []T) (err error) {
+		if h.sorts {
+			slices.Reverse(all)
+		}
 		for i := 0; i < len(all) && err == nil; i++ {
 			err = handle(oncebox.ContextOf(ctx, i), tx, all[i])
 		}

@@ -35,6 +35,9 @@ func runAgainst(ctx context.Context, commit string, args []string) (err error) {
 			return err
 		}
 	}
+	if err := os.Remove(filepath.Join(tree, "test/random/histories/sqs.go")); err != nil {
+		return err
+	}
 	built := filepath.Join(tree, "histories")
 	if err := command(ctx, "go", "build", "-C", tree, "-trimpath", "-ldflags=-s -w", "-o", built, "./test/random/histories"); err != nil {
 		return err

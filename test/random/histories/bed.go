@@ -38,6 +38,7 @@ type bed struct {
 	emptying string // statements
 	advance  func(context.Context, time.Duration) error
 	ahead    time.Duration // of the store's clock
+	overSQS  bool
 }
 
 // writeEmptying finds the tables, since they differ between releases. It leaves out those that migrations fill, and those

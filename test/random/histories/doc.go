@@ -20,7 +20,7 @@
 //	make histories ARGS='-replay "start A hold; send m1 broken; send m2; read A; finish"'
 //	make histories ARGS='-against a31056e4'
 //
-// With -from it checks upgrades of the library instead; see package upgrades.
+// With -sqs, FIFO queues carry the stream to its consumers (sqs.go). With -from it checks upgrades of the library instead; see package upgrades.
 //
 // # What may happen
 //
@@ -36,5 +36,5 @@
 // # Adding to it
 //
 // A trait of a deployment, a spelling or a verb is one entry in the table of its file. Use only the API of a31056e4, so
-// that -against keeps working. sorting.go is the exception, and is left out there.
+// that -against keeps working. sorting.go and sqs.go are the exceptions, and are left out there.
 package main

@@ -37,6 +37,7 @@ var verbs = map[string]func(*life, context.Context, step) error{
 type life struct {
 	*judge
 	bed           *bed
+	carrier       carrier // nil if consumers read the stream itself
 	shard         string
 	operator      *postgres.Store
 	uses          words
@@ -75,6 +76,11 @@ func (b *bed) playIn(ctx context.Context, shard string, s story) (found result, 
 	if l.operator, err = postgres.New(b.pool, postgres.Config{Logger: silent}); err == nil {
 		err = b.empty(ctx)
 	}
+	if err == nil && b.overSQS {
+		if l.carrier, err = onSQS(ctx, b); err == nil {
+			defer func() { err = errors.Join(err, l.carrier.remove(context.WithoutCancel(ctx))) }()
+		}
+	}
 	for ; err == nil && found.steps < len(s); found.steps++ {
 		fmt.Fprintln(&l.log, ">", s[found.steps])
 		if one := s[found.steps]; len(l.running) > 0 || one.Verb == "use" || one.Verb == "start" {
@@ -98,8 +104,12 @@ const patience = 300
 
 // await waits until a query says true. otherwise names the fault.
 func (l *life) await(ctx context.Context, otherwise, query string, args ...any) error {
+	return until(otherwise, func() (bool, error) { return l.bed.holds(ctx, query, args...) })
+}
+
+func until(otherwise string, holds func() (bool, error)) error {
 	for asked := range patience {
-		if is, err := l.bed.holds(ctx, query, args...); is || err != nil {
+		if is, err := holds(); is || err != nil {
 			return err
 		}
 		time.Sleep(min(time.Duration(asked+1)*20*time.Millisecond, 100*time.Millisecond))
@@ -214,6 +224,9 @@ func (l *life) read(ctx context.Context, s step) error {
 func (l *life) drain(ctx context.Context, readers []*deployment) error {
 	for _, d := range readers {
 		done, err := l.bed.holds(ctx, isRead, d.consumer())
+		if err == nil && l.carrier != nil {
+			err = l.carrier.load(ctx, d.consumer())
+		}
 		if err != nil {
 			return err
 		}
@@ -226,11 +239,20 @@ func (l *life) drain(ctx context.Context, readers []*deployment) error {
 		}
 	}
 	for _, d := range readers {
-		if err := l.await(ctx, "the stream is not read to its end", isRead, d.consumer()); err != nil {
+		if err := until("the stream is not read to its end", func() (bool, error) { return l.hasRead(ctx, d.consumer()) }); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (l *life) hasRead(ctx context.Context, group string) (bool, error) {
+	if l.carrier != nil {
+		if err := l.carrier.noteRead(ctx, group); err != nil {
+			return false, err
+		}
+	}
+	return l.bed.holds(ctx, isRead, group)
 }
 
 // days moves the store's clock by a little more than they last. With the word "swept", a sweeper then runs.

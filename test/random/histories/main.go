@@ -32,6 +32,7 @@ func main() {
 	flag.IntVar(&s.shrinks, "shrink", 30, "how many kinds of faults to shrink a story for")
 	flag.StringVar(&s.replay, "replay", "", "run this story, as a report has printed it")
 	flag.BoolVar(&s.verbose, "v", false, "print the steps of each history, the states after them, and the log of its services")
+	flag.BoolVar(&s.sqs, "sqs", false, "carry the messages over SQS")
 	against := flag.String("against", "", "run with the library of this commit")
 	from := flag.String("from", "", "compare the release of this commit with an upgrade from it; see package upgrades")
 	to := flag.String("to", "", "with -from: upgrade to the library of this commit, and not to this tree")
@@ -44,6 +45,8 @@ func main() {
 		err = errors.New("it takes only flags, and -histories and -workers must be positive")
 	case *from == "" && *to != "", *from != "" && *against != "":
 		err = errors.New("-to needs -from, and -against goes with neither")
+	case s.sqs && (*from != "" || *against != "" || onSQS == nil):
+		err = errors.New("-sqs goes with neither -from nor -against, nor with the build tag nosqs")
 	case *from != "":
 		err = upgrades.Run(ctx, upgrades.Config{
 			From: *from, To: *to, Histories: s.count(), Seed: s.seed, Beds: cmp.Or(s.workers, 12), Shrinks: s.shrinks, Replay: s.replay, Verbose: s.verbose,
@@ -64,7 +67,7 @@ type settings struct {
 	histories, workers, shrinks int
 	seed                        uint64
 	replay                      string
-	verbose                     bool
+	verbose, sqs                bool
 }
 
 // count is how many histories are run.
@@ -96,6 +99,7 @@ func run(ctx context.Context, s settings, out io.Writer) error {
 	r := &report{settings: s, out: out, began: time.Now(), verdicts: map[verdict]int{}, fates: map[fate]int{}, kinds: map[string]*example{}}
 	err = inBeds(ctx, beds, s.histories, func(ctx context.Context, b *bed, i int) error {
 		seed := s.seed + uint64(i)
+		b.overSQS = s.sqs
 		return r.try(ctx, b, seed, storyOf(seed))
 	})
 	examples := slices.SortedFunc(maps.Values(r.kinds), func(a, b *example) int { return cmp.Compare(a.fault.Error(), b.fault.Error()) })

@@ -31,6 +31,9 @@ func (l *life) launch(ctx context.Context, d *deployment) (*process, error) {
 		stream.Subscriber.Buffer = 100
 	}
 	p := &process{program: program{deployment: d, life: l}, gate: &gate{stream: stream, group: d.consumer()}}
+	if l.carrier != nil {
+		p.gate.stream = l.carrier
+	}
 	started, ended := make(chan struct{}), make(chan error, 1)
 	logger := slog.New(slog.NewTextHandler(&l.log, nil)).With("deployment", d.name)
 	ctx, cancel := context.WithCancel(ctx)
@@ -90,6 +93,18 @@ func (l *life) onDatabase(ctx context.Context, logger *slog.Logger, run func(con
 	}
 	return errors.Join(err, result)
 }
+
+// carrier is a broker that brings the stream of a life to its consumers.
+type carrier interface {
+	broker.Broker
+	// load gives it what a group has not got yet, and noteRead moves the group's offset once it has nothing left.
+	load(ctx context.Context, group string) error
+	noteRead(ctx context.Context, group string) error
+	remove(ctx context.Context) error
+}
+
+// onSQS is nil in a build without SQS.
+var onSQS func(context.Context, *bed) (carrier, error)
 
 // gate is a stream that a process reads only when its story says so. Otherwise it stands by, as on NATS or RabbitMQ, and
 // only retries what is deferred. The service's other consumers always stand by.

@@ -1,0 +1,308 @@
+package guards_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill"
+	"github.com/ThreeDotsLabs/watermill/components/cqrs"
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/ThreeDotsLabs/watermill/pubsub/gochannel"
+	"github.com/aws/aws-lambda-go/lambda"
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/broker/amqp"
+	"github.com/oncebox/oncebox/broker/kafka"
+	"github.com/oncebox/oncebox/broker/nats"
+	"github.com/oncebox/oncebox/broker/pubsub"
+	"github.com/oncebox/oncebox/broker/sqlqueue"
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/consumertest"
+	"github.com/oncebox/oncebox/consumer/httpguard"
+	subscriber "github.com/oncebox/oncebox/consumer/sqlqueue"
+	"github.com/oncebox/oncebox/consumer/sqs"
+	"github.com/oncebox/oncebox/consumer/webhook"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/jobs"
+	"github.com/oncebox/oncebox/store/postgres"
+	"github.com/oncebox/oncebox/test/kit/brokers/lambdatest"
+	"github.com/oncebox/oncebox/test/kit/brokers/sqstest"
+)
+
+// entrance is a way for work into a service.
+type entrance struct {
+	name string
+	// covers names the packages of brokers, and the functions of the service, for which it stands.
+	covers string
+	broker func(*testing.T) broker.Broker
+	add    func(*bed)
+	send   func(context.Context, *bed, []Order)
+	// calls takes the place of Run, if it is not nil.
+	calls func(ctx context.Context, b *bed, parts *sync.WaitGroup) error
+	// alone means that no consumer is part of it.
+	noDefer, alone bool
+	// except has the guards that are not tried here, with the name of the test that does, or the reason why none must.
+	except map[guard]string
+}
+
+const (
+	noBacklog   = "it has no backlog, and counts no attempts: its clients decide when they try again"
+	clientsKeys = "its keys are its clients', and it has no topic and no types that a deployment could change"
+)
+
+var entrances = []*entrance{
+	{name: "Postgres", covers: "broker/sqlqueue Handle", broker: tables, add: handling, send: publishing},
+	{name: "Kafka", covers: "broker/kafka", broker: onKafka, add: handling, send: publishing},
+	{name: "NATS", covers: "broker/nats", broker: onNATS, add: handling, send: publishing},
+	{name: "NATS without deferral", broker: onNATS, add: handling, send: publishing, noDefer: true},
+	{name: "RabbitMQ", covers: "broker/amqp", broker: onRabbitMQ, add: handling, send: publishing},
+	{name: "RabbitMQ without deferral", broker: onRabbitMQ, add: handling, send: publishing, noDefer: true},
+	{name: "SQS", covers: "consumer/sqs", broker: onSQS, add: handling, send: publishing},
+	{name: "SQS without deferral", broker: onSQS, add: handling, send: publishing, noDefer: true},
+	{name: "Watermill", covers: "broker/pubsub", broker: channels, add: handling, send: publishing},
+	{name: "Lambda", covers: "sqs.Lambda", broker: onSQS, add: handling, send: publishing, calls: mapping},
+	{name: "batches", covers: "HandleAll", broker: tables, add: batching, send: publishing},
+	{name: "leased", covers: "HandleLeased", broker: tables, add: leasing, send: publishing},
+	{name: "commands", covers: "HandleCommand", broker: tables, add: obeying, send: commanding},
+	{name: "leased commands", covers: "HandleCommandLeased", broker: tables, add: obeyingLeased, send: commanding},
+	{name: "cqrs", covers: "Events EventGroups Commands", broker: channels, add: processing, send: publishing, except: map[guard]string{
+		brake:    "its subscriber is the program's own, which repeats one message until it is settled",
+		contract: "TestEvents_RefuseADeploymentThatWouldForgetItsClaims",
+	}},
+	{name: "endpoints", covers: "Endpoint", broker: tables, add: answering, send: requesting, alone: true, except: map[guard]string{
+		brake: noBacklog, contract: clientsKeys, redrive: "a failure leaves nothing behind, and its client sends the request again",
+		stuck: "nothing of it waits for an operator",
+	}},
+	{name: "leased endpoints", covers: "Guard", broker: tables, add: guarding, send: requesting, alone: true, except: map[guard]string{
+		brake: noBacklog, contract: clientsKeys, redrive: "TestEndpoint_ParksARefusalThatRepeatsALeasedRun",
+		restores: "TestRestores_LeaveEachOrderPaidOnce",
+	}},
+	{name: "webhooks", covers: "Webhook", broker: tables, add: hooking, send: requesting, except: map[guard]string{
+		brake: noBacklog, contract: clientsKeys, outages: "TestIngest_StoreThatIsDownMakesTheSenderTryAgain",
+		waiting: "TestIngest_BodyThatDoesNotEndIsGivenUpInTime", pools: "TestOutage_ManyRequestsWaitAndOneAsks",
+	}},
+	{name: "jobs", covers: "AddJob Job", broker: tables, add: scheduling, send: func(context.Context, *bed, []Order) {}, alone: true, except: map[guard]string{
+		brake: "it has one run at a time", contract: "TestJob_AnotherScheduleNeitherRunsAtOnceNorOverlaps",
+		redrive: "TestJob_ARunThatAPersonReopensIsDoneAgain", erasure: "a run has no payload and no answer",
+		restores: "TestRestore_ARunFromBeforeItWaitsForAnOperator", stuck: "TestJob_WithBadSQLHasFailedAndIsNoUnknownOutcome",
+		outages: "TestJob_AnOutageOfAnotherDatabaseUsesNoAttempts", pools: "it has one run at a time",
+		waiting: "TestJob_ThatHangsNeedsAnOperatorAndIsLoggedOnce",
+	}},
+}
+
+func server(t *testing.T, variable string) string {
+	require.NotEmpty(t, os.Getenv(variable), "%s is not set; run `make test/all`, which starts the servers", variable)
+	return os.Getenv(variable)
+}
+
+func tables(*testing.T) broker.Broker {
+	return sqlqueue.Broker{Create: true, Subscriber: subscriber.Config{Schema: "public", PollInterval: 50 * time.Millisecond}}
+}
+
+func onKafka(t *testing.T) broker.Broker {
+	return kafka.Broker{Addresses: server(t, "ONCEBOX_KAFKA_BROKERS"), Create: true}
+}
+
+func onNATS(t *testing.T) broker.Broker {
+	return nats.Broker{URL: server(t, "ONCEBOX_NATS_URL"), Create: true}
+}
+
+func onRabbitMQ(t *testing.T) broker.Broker {
+	return amqp.Broker{URL: server(t, "ONCEBOX_AMQP_URL"), Create: true}
+}
+
+func onSQS(t *testing.T) broker.Broker {
+	client, _ := sqstest.Client(t)
+	return sqs.Broker{Client: client, Create: true}
+}
+
+// lasting is a subscriber that outlasts its service.
+type lasting struct{ *gochannel.GoChannel }
+
+func (lasting) Close() error { return nil }
+
+func channels(t *testing.T) broker.Broker {
+	all := gochannel.NewGoChannel(gochannel.Config{Persistent: true, BlockPublishUntilSubscriberAck: true}, nil)
+	t.Cleanup(func() { _ = all.Close() })
+	return pubsub.Broker{Publisher: all, Horizon: time.Hour, Subscriber: func(string) (message.Subscriber, error) { return lasting{all}, nil }}
+}
+
+// mapping calls a function with the messages of its queues, and on a schedule.
+func mapping(ctx context.Context, b *bed, parts *sync.WaitGroup) error {
+	function := lambda.NewHandler(sqs.Lambda(b.s, sqs.LambdaConfig{ReportBatchItemFailures: true}))
+	call := func(_ context.Context, event []byte) ([]byte, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+		defer cancel()
+		return function.Invoke(ctx, event)
+	}
+	var sources []lambdatest.Mapping
+	for _, name := range []string{b.orders, b.invoices} {
+		queue, err := sqstest.Create(ctx, b.on.(sqs.Broker).Client, name, nil)
+		require.NoError(b.t, err)
+		sources = append(sources, lambdatest.Mapping{Queue: queue, ReportBatchItemFailures: true})
+	}
+	if _, err := call(ctx, []byte(`{"Records": []}`)); err != nil {
+		return err
+	}
+	parts.Go(func() {
+		for ctx.Err() == nil {
+			_, _ = call(ctx, []byte(`{"Records": []}`)) // the log has its errors
+			for _, one := range sources {
+				for more := true; more && (b.pays || one.Queue.Name == b.orders); {
+					batch, _ := one.Poll(ctx, call)
+					more = len(batch) > 0
+				}
+			}
+		}
+	})
+	return nil
+}
+
+func handling(b *bed) { oncebox.Handle(b.s, b.consumer, b.orders, b.handle) }
+
+func batching(b *bed) {
+	oncebox.HandleAll(b.s, b.consumer, b.orders, func(ctx context.Context, tx pgx.Tx, all []Order) (err error) {
+		for i := 0; i < len(all) && err == nil; i++ {
+			if err = b.begin(oncebox.ContextOf(ctx, i), all[i]); err == nil {
+				err = b.book(oncebox.ContextOf(ctx, i), tx, all[i])
+			}
+		}
+		return err
+	})
+}
+
+func (b *bed) call(ctx context.Context, o Order) (int, error) {
+	return 0, dedup.NoEffect(b.begin(ctx, o))
+}
+
+func (b *bed) bookCall(ctx context.Context, tx pgx.Tx, o Order, _ int) error {
+	return b.book(ctx, tx, o)
+}
+
+func leasing(b *bed) {
+	oncebox.HandleLeased(b.s, b.consumer, b.orders, consumer.Manual(), b.call, b.bookCall)
+}
+
+func obeying(b *bed) {
+	oncebox.HandleCommand[any](b.s, b.consumer, b.orders, func(ctx context.Context, tx pgx.Tx, o Order) (int, error) { return 0, b.handle(ctx, tx, o) }, nil)
+}
+
+func obeyingLeased(b *bed) {
+	oncebox.HandleCommandLeased[any, any](b.s, b.consumer, b.orders, consumer.Manual(), b.call, b.bookCall, nil, nil)
+}
+
+func processing(b *bed) {
+	router, err := message.NewRouter(message.RouterConfig{}, watermill.NewSlogLogger(b.logger()))
+	require.NoError(b.t, err)
+	events, err := cqrs.NewEventProcessorWithConfig(router, cqrs.EventProcessorConfig{
+		OnHandle: b.s.Events(), Marshaler: cqrs.JSONMarshaler{GenerateName: cqrs.StructName},
+		GenerateSubscribeTopic: func(cqrs.EventProcessorGenerateSubscribeTopicParams) (string, error) { return b.orders, nil },
+		SubscriberConstructor: func(cqrs.EventProcessorSubscriberConstructorParams) (message.Subscriber, error) {
+			return b.on.(pubsub.Broker).Subscriber("")
+		},
+	})
+	require.NoError(b.t, err)
+	require.NoError(b.t, events.AddHandlers(cqrs.NewEventHandler(b.consumer, func(ctx context.Context, o *Order) error {
+		tx, _ := postgres.TxFrom(ctx)
+		return b.handle(ctx, tx, *o)
+	})))
+	b.s.Go(router.Run)
+}
+
+func (b *bed) endpoint() httpguard.Config {
+	return httpguard.Config{Name: b.consumer, Scope: httpguard.Everyone, PredictableKeys: true, HandlerTimeout: b.timeout}
+}
+
+// respond answers with the order, unless handle fails.
+func respond(w http.ResponseWriter, r *http.Request, handle func(Order) error) {
+	var o Order
+	if json.NewDecoder(r.Body).Decode(&o) != nil || handle(o) != nil {
+		w.WriteHeader(http.StatusInternalServerError)
+	}
+	_, _ = w.Write([]byte(o.Name))
+}
+
+func answering(b *bed) {
+	b.door = b.s.Endpoint(b.endpoint(), func(w http.ResponseWriter, r *http.Request, tx pgx.Tx) {
+		respond(w, r, func(o Order) error { return b.handle(r.Context(), tx, o) })
+	})
+}
+
+func guarding(b *bed) {
+	config := b.endpoint()
+	if config.Recovery = consumer.SafeToRepeat(time.Hour); b.attempts == 1 {
+		config.Recovery = consumer.Manual()
+	}
+	b.door = b.s.Guard(config, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		respond(w, r, func(o Order) error {
+			if err := b.begin(r.Context(), o); err != nil {
+				return err
+			}
+			return consumer.Settle(r.Context(), func(ctx context.Context) error {
+				tx, _ := postgres.TxFrom(ctx)
+				return b.book(ctx, tx, o)
+			})
+		})
+	}))
+}
+
+const token = "a-token-for-the-test"
+
+func hooking(b *bed) {
+	b.door = b.s.Webhook(webhook.Config{Name: "gitlab", Topic: b.orders, Sender: webhook.GitLab(token)})
+	handling(b)
+}
+
+func scheduling(b *bed) {
+	oncebox.AddJob(b.s, jobs.Config{Name: b.consumer, Every: time.Second}, func(ctx context.Context, tx pgx.Tx, at time.Time) error {
+		return b.handle(ctx, tx, Order{ID: at.String()})
+	})
+}
+
+func publishAll[T any](ctx context.Context, b *bed, all []T) {
+	require.NoError(b.t, pgx.BeginFunc(ctx, b.db.Pool, func(tx pgx.Tx) (err error) {
+		for i := 0; i < len(all) && err == nil; i++ {
+			err = b.s.PublishTx(ctx, tx, b.orders, all[i])
+		}
+		return err
+	}))
+}
+
+func publishing(ctx context.Context, b *bed, all []Order) { publishAll(ctx, b, all) }
+
+func commanding(ctx context.Context, b *bed, all []Order) {
+	commands := make([]*message.Message, len(all))
+	for i, o := range all {
+		commands[i] = consumertest.Command(b.t, b.s, o)()
+	}
+	publishAll(ctx, b, commands)
+}
+
+func requesting(ctx context.Context, b *bed, all []Order) {
+	var clients sync.WaitGroup
+	b.t.Cleanup(clients.Wait)
+	for _, o := range all {
+		body, err := json.Marshal(o)
+		assert.NoError(b.t, err)
+		clients.Go(func() {
+			for again := true; again; {
+				r, answer := httptest.NewRequestWithContext(ctx, http.MethodPost, "/", bytes.NewReader(body)), httptest.NewRecorder()
+				r.Header = http.Header{"Idempotency-Key": {o.ID}, "X-Gitlab-Token": {token}, "X-Gitlab-Event": {"Order"}, "Content-Type": {"application/json"}}
+				b.door.ServeHTTP(answer, r)
+				again = answer.Code != http.StatusOK && deadline.Sleep(ctx, 100*time.Millisecond)
+			}
+		})
+	}
+}
