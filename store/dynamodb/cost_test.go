@@ -155,7 +155,7 @@ func TestOverview_DoesNotReadTheReportsOfAllInstancesThatHaveEnded(t *testing.T)
 	t.Parallel()
 	b := open(t, dynamodb.Config{})
 	for i := range byte(100) {
-		require.NoError(t, b.ReportConsumer(t.Context(), store.Report{Process: [16]byte{i}, Consumer: billing, Clock: time.Now()}))
+		require.NoError(t, b.ReportConsumer(t.Context(), store.Report{Process: [16]byte{i + 1}, Consumer: billing, Clock: time.Now()}))
 	}
 	b.Advance(time.Hour)
 	require.NoError(t, b.ReportConsumer(t.Context(), store.Report{Process: [16]byte{255}, Consumer: billing, Clock: time.Now()}))

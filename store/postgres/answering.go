@@ -192,7 +192,7 @@ func (u *recordUnit) Rollback(ctx context.Context) error {
 // asConflict replaces an error after which the same request can run again at once. Class 40 is "transaction rollback".
 func asConflict(err error) error {
 	if err != nil && dedup.ClassOf(err) != dedup.ClassPermanent && (strings.HasPrefix(db.SQLState(err), "40") || records.WasTaken(err)) {
-		return fmt.Errorf("%w: SQLSTATE %s", store.ErrConflict, db.SQLState(err))
+		return fmt.Errorf("%w (SQLSTATE %s)", store.ErrConflict, db.SQLState(err))
 	}
 	return err
 }

@@ -53,7 +53,7 @@ func TestHandle_SellsTheLastSeatOnceWhenSerializable(t *testing.T) {
 			s.await("web duplicate", 1)
 			s.await("desk duplicate", 1)
 			require.Len(t, s.book(), one.sold)
-			require.Zero(t, s.count("web failed")+s.count("desk failed"), "a conflict uses up no attempt")
+			require.Zero(t, s.count("web failed")+s.count("desk failed"), "a conflict uses up no attempt:\n%s", &s.log)
 		})
 	}
 }

@@ -81,7 +81,7 @@ func Classify(err error) dedup.Class {
 		return class
 	case (errors.Is(err, ErrOwnFault) || errors.Is(err, ErrMadeReadOnly)) && class != dedup.ClassCanceled:
 		return dedup.ClassTransient
-	case errors.Is(err, ErrTogether), errors.Is(err, store.ErrUnavailable), errors.Is(err, store.ErrUnknownOutcome), notConnected(err):
+	case errors.Is(err, ErrTogether), errors.Is(err, store.ErrUnavailable), errors.Is(err, store.ErrUnknownOutcome), errors.Is(err, store.ErrConflict), notConnected(err):
 		return dedup.ClassInfrastructure
 	case unavailable.Postgres.Stop(unavailable.Transaction, SQLState(err)) && !refusedRow(err) && !malformed(err), voidPlan(err):
 		return dedup.ClassInfrastructure
