@@ -2,6 +2,7 @@ package oncebox_test
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"fmt"
 	"log"
@@ -52,6 +53,12 @@ func ExampleNew() {
 	if err := s.Run(context.Background()); err != nil {
 		log.Fatal(err)
 	}
+}
+
+func ExampleService_Configure() {
+	s := oncebox.New(oncebox.Postgres(os.Getenv("ONCEBOX_POSTGRES_DSN")), oncebox.Config{Broker: sqlqueue.Broker{}})
+	oncebox.Handle(s, "billing", "orders", bill)
+	s.Configure(func(c *oncebox.Settings) { c.Isolation = sql.LevelSerializable }, "billing")
 }
 
 func ExampleHandleAll() {
