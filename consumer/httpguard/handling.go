@@ -47,6 +47,7 @@ func (h *handling) Value(key any) any {
 			if h.route = reflect.ValueOf(value).Elem(); h.route.IsValid() {
 				h.start = reflect.New(of.Elem()).Elem()
 				h.start.Set(h.route)
+				unshare(h.start)
 			}
 		})
 	}
@@ -57,5 +58,17 @@ func (h *handling) Value(key any) any {
 func (h *handling) rewind() {
 	if h.found.Do(func() {}); h.route.IsValid() {
 		h.route.Set(h.start)
+	}
+}
+
+// unshare gives a struct slices of its own. chi reuses their arrays, also those of its unexported fields.
+func unshare(value reflect.Value) {
+	switch value = reflect.NewAt(value.Type(), value.Addr().UnsafePointer()).Elem(); {
+	case value.Kind() == reflect.Slice && !value.IsNil():
+		value.Set(reflect.AppendSlice(reflect.MakeSlice(value.Type(), 0, value.Len()), value))
+	case value.Kind() == reflect.Struct:
+		for _, field := range value.Fields() {
+			unshare(field)
+		}
 	}
 }

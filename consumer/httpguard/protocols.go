@@ -58,19 +58,30 @@ func (m *recording) statusWithin() (status int, doubt string) {
 	case status != 0, m.dropped != nil:
 		return cmp.Or(status, http.StatusOK), ""
 	case strings.HasPrefix(media, "application/grpc-web-text"):
-		return statusInFrames(fromText(m.held), webTrailers, statusInTrailers)
+		return m.statusInFrames(fromText, webTrailers, statusInTrailers)
 	case strings.HasPrefix(media, "application/grpc-web"):
-		return statusInFrames(m.held, webTrailers, statusInTrailers)
+		return m.statusInFrames(nil, webTrailers, statusInTrailers)
 	case strings.HasPrefix(media, "application/grpc"): // its client takes a missing status for a failure
 		return http.StatusInternalServerError, ""
 	case strings.HasPrefix(media, "application/connect+"):
-		return statusInFrames(m.held, endOfStream, statusInEnd)
+		return m.statusInFrames(nil, endOfStream, statusInEnd)
 	case !m.whole: // a leased handler's error does not say whether it has had an effect
 		return http.StatusOK, ""
-	case strings.EqualFold(m.final.Get("Content-Encoding"), "gzip"):
-		return statusInJSON(unzipped(m.held))
 	}
-	return statusInJSON(m.held)
+	body, _ := m.plainBody()
+	return statusInJSON(body, m.asked)
+}
+
+// plainBody undoes the compression of middleware that runs inside the guard.
+func (m *recording) plainBody() (_ []byte, readable bool) {
+	switch strings.ToLower(m.final.Get("Content-Encoding")) {
+	case "", "identity":
+		return m.held, true
+	case "gzip":
+		body := unzipped(m.held)
+		return body, body != nil
+	}
+	return nil, false
 }
 
 func statusOfCode(number string) int {
@@ -87,8 +98,15 @@ const (
 	webTrailers = 0x80
 )
 
-// statusInFrames reads the frame that has the flag last. Without one, the call has failed.
-func statusInFrames(body []byte, last byte, read func(content []byte) int) (status int, doubt string) {
+// statusInFrames reads the frame that has the flag last. Without one, the call has failed. decode may be nil.
+func (m *recording) statusInFrames(decode func([]byte) []byte, last byte, read func(content []byte) int) (status int, doubt string) {
+	body, readable := m.plainBody()
+	if !readable {
+		return http.StatusOK, doubtUnread
+	}
+	if decode != nil {
+		body = decode(body)
+	}
 	for len(body) >= 5 {
 		flags, length := body[0], int64(binary.BigEndian.Uint32(body[1:]))
 		if length > int64(len(body)-5) {
@@ -152,7 +170,7 @@ func unzipped(content []byte) []byte {
 
 // statusInJSON finds the errors of JSON-RPC and GraphQL. Neither says whether one is final, so the answer is not stored. An answer
 // with any result is a success: its client would miss the effect.
-func statusInJSON(body []byte) (status int, doubt string) {
+func statusInJSON(body, request []byte) (status int, doubt string) {
 	if !bytes.Contains(body, []byte(`"error`)) || !bytes.Contains(body, []byte(`"message"`)) {
 		return http.StatusOK, ""
 	}
@@ -168,10 +186,11 @@ func statusInJSON(body []byte) (status int, doubt string) {
 		hasErrors, hasResults := outcomeOf(one)
 		errs, results = errs || hasErrors, results || hasResults
 	}
+	var calls []json.RawMessage
 	switch {
 	case !errs:
 		return http.StatusOK, ""
-	case results:
+	case results, json.Unmarshal(request, &calls) == nil && len(calls) > len(all): // a notification has no response
 		return http.StatusOK, doubtPartly
 	}
 	return http.StatusInternalServerError, ""

@@ -27,6 +27,7 @@ type recording struct {
 	room    int64         // bytes that Content-Length still allows; negative without one
 	limit   int
 	whole   bool    // a transaction commits with it, so that not even events are sent early
+	asked   []byte  // the body of such a request
 	stream  *stream // makes an exception to that; may be nil
 
 	held    []byte

@@ -30,12 +30,17 @@ type stream struct {
 // newStream returns one that must be ended.
 func (g *Guard) newStream(timed context.Context, client *http.Request, tx store.Tracking) *stream {
 	s := &stream{Context: timed, guard: g, client: client, tx: tx, done: make(chan struct{})}
-	context.AfterFunc(timed, func() {
-		if !s.lasts() {
-			s.end(timed.Err())
-		}
-	})
+	context.AfterFunc(timed, s.expire)
 	return s
+}
+
+// expire comes again after each HandlerTimeout, since the handler may take a connection at any time.
+func (s *stream) expire() {
+	if !s.lasts() {
+		s.end(s.Context.Err())
+	} else if s.Err() == nil {
+		time.AfterFunc(s.guard.config.HandlerTimeout, s.expire)
+	}
 }
 
 func (s *stream) holdsConnection() bool { return s.tx == nil || s.tx.Used() }
@@ -76,7 +81,7 @@ func (s *stream) Err() error {
 }
 
 func (s *stream) Deadline() (at time.Time, has bool) {
-	if s.lasts() {
+	if s.lasts() || s.Context.Err() != nil && s.Err() == nil {
 		return at, false
 	}
 	return s.Context.Deadline()

@@ -96,6 +96,9 @@ func (g *Guard) serveInTransaction(w http.ResponseWriter, r *http.Request, next 
 	made := all.last
 	switch {
 	case made == nil:
+	case made.hijacked && reply.Verdict == "" && err != nil:
+		g.logRollback(r, err)
+		return AnsweredNew, nil
 	case made.hijacked, reply.Verdict == dedup.Proceed && !made.stopped() && !all.astray:
 		made.send()
 		return AnsweredNew, nil
@@ -159,7 +162,7 @@ func (all *runs) run(ctx context.Context, tx store.Tracking) (store.Answer, erro
 	all.last, all.ctx = made, &handling{Context: ctx, of: made}
 	made.request = all.first.WithContext(all.ctx)
 	if body, has := all.first.Body.(*unread); has {
-		made.request.Body = &unread{ReadCloser: http.NoBody, read: body.read}
+		made.asked, made.request.Body = body.read, &unread{ReadCloser: http.NoBody, read: body.read}
 	}
 	answer, meaning := g.record(made, all.next, all.r)
 	if made.live && !all.streams {

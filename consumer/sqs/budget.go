@@ -1,6 +1,7 @@
 package sqs
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -36,17 +37,31 @@ func (r *receipt) age() (_ time.Duration, known bool) {
 	return time.Since(sent), !sent.IsZero() && time.Since(sent) >= 0
 }
 
-// timeLeft is how long the queue keeps a message from now.
-func (q *queue) timeLeft(one *receipt) time.Duration {
-	if age, known := one.age(); known {
-		return q.retention - age
+func (q *queue) keeps() time.Duration { return max(q.retention, time.Duration(q.raised.Load())) }
+
+// reread asks for the retention at most once a minute, since an operator who follows the log raises it.
+func (q *queue) reread() {
+	if now, last := time.Now().Unix(), q.asked.Load(); now-last < 60 || !q.asked.CompareAndSwap(last, now) {
+		return
 	}
-	return q.retention
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	if fresh, err := q.of.read(ctx, q.url); err == nil { // otherwise the message goes the safe way
+		q.raised.Store(int64(fresh.retention))
+	}
+}
+
+// timeLeft is how long the queue keeps a message from now. If SQS should have deleted it long ago, that is not known.
+func (q *queue) timeLeft(one *receipt) time.Duration {
+	if age, known := one.age(); known && age < q.keeps()+longestBackoff {
+		return q.keeps() - age
+	}
+	return q.keeps()
 }
 
 // isLastTry reports whether a message may be gone before it could be received again.
 func (q *queue) isLastTry(one *receipt) bool {
-	return q.timeLeft(one) < min(q.retention/8, longestBackoff)
+	return q.timeLeft(one) < min(q.keeps()/8, longestBackoff)
 }
 
 // delayOf returns how long a chain stays hidden, given the delay that was asked for. blameless means that no attempt was counted. The
@@ -84,7 +99,10 @@ func (r *reader) warnOfBudgets(one *receipt) {
 
 // warnOfAge is given each message that is received. Those behind it in a backlog may expire unseen.
 func (r *reader) warnOfAge(one *receipt) {
-	if left := r.queue.timeLeft(one); left < r.queue.retention/4 {
+	if age, _ := one.age(); age > r.queue.keeps()/4*3 && !one.sentAt().IsZero() {
+		r.queue.reread()
+	}
+	if left := r.queue.timeLeft(one); left < r.queue.keeps()/4 {
 		r.log.Fault("age", "Messages have waited for most of the queue's retention, and SQS deletes them at its end", errRetention,
 			watermill.LogFields{"left": left.Round(time.Second).String(), "next": "raise MessageRetentionPeriod, and find what holds the consumer up"})
 	}

@@ -172,3 +172,20 @@ func TestBudget_NoMessageExpiresInSilence(t *testing.T) {
 		})
 	}
 }
+
+func TestBudget_FollowsARetentionThatIsRaisedAsTheLogAdvises(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		q, st := &simulated{retention: 2 * time.Hour}, memory.New()
+		q.consume(t, st, 3*time.Hour, func() error {
+			q.mu.Lock()
+			defer q.mu.Unlock()
+			if strings.Contains(q.log.String(), "raise MessageRetentionPeriod") {
+				q.retention = day
+			}
+			return dedup.NotNow(errors.New("not now"))
+		})
+		require.False(t, q.deleted)
+		require.Less(t, q.receives, 40)
+	})
+}

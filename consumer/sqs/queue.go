@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -35,7 +36,7 @@ const (
 // requestTimeout bounds a request with the SDK's retries, since the SDK sets no limit of its own.
 const requestTimeout = 10 * time.Second
 
-// queue is what SQS has said of one. It does not change.
+// queue is what SQS has said of one. Only raised and asked change.
 type queue struct {
 	url, arn  string
 	fifo      bool
@@ -43,6 +44,10 @@ type queue struct {
 	mostBytes int
 	// mostReceives is the maxReceiveCount of its redrive policy, or 0 if it has none.
 	mostReceives int
+
+	of *queues
+	// raised is a later retention, as a time.Duration, and asked when that was last asked for, in Unix seconds; see [queue.keeps].
+	raised, asked atomic.Int64
 }
 
 // horizon includes the time that a copy may lie in a dead-letter queue.
@@ -117,7 +122,7 @@ func (all *queues) read(ctx context.Context, topic string) (*queue, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	q := &queue{url: topic, fifo: isFIFO(topic)}
+	q := &queue{url: topic, fifo: isFIFO(topic), of: all}
 	if !isURL(topic) {
 		named, err := all.client.GetQueueUrl(ctx, &sdk.GetQueueUrlInput{QueueName: &topic})
 		if err != nil {

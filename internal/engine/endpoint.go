@@ -246,12 +246,21 @@ func (n *Endpoint) judge(ctx context.Context, x *exchange, held *store.HeldRecor
 }
 
 // handleIn runs the handler with inside, and ends its unit.
-func (n *Endpoint) handleIn(ctx, inside context.Context, x *exchange, unit store.RecordUnit) error {
+func (n *Endpoint) handleIn(ctx, inside context.Context, x *exchange, unit store.RecordUnit) (outcome error) {
 	if x.ran = true; !x.hasKey() {
 		x.tx, _ = unit.(store.Tracking)
 	}
+	panicked := x.tx != nil
+	defer func() { // a transaction that can't begin has no connection to give, and pgx has no error for that
+		if panicked {
+			if fault := unit.Rollback(ctx); errors.Is(fault, store.ErrUnavailable) {
+				_, outcome = recover(), fault
+			}
+		}
+	}()
 	handlerCtx, writes := n.openSettlement(inside)
 	failure := n.work(handlerCtx, x.leasedDelivery)
+	panicked = false
 	late := errors.Is(context.Cause(inside), errHandlerTimeout)
 	var fault error
 	switch write := writes.close(); {

@@ -31,7 +31,7 @@ func Serve(server *http.Server, listener net.Listener) error {
 	})
 	server.ConnState = func(c net.Conn, state http.ConnState) {
 		if own, is := c.(*conn); is && state == http.StateHijacked {
-			own.set(func() { own.ownsWrites = true })
+			own.set(func() { own.hijacked = true })
 		}
 	}
 	return server.Serve(patientListener{listener})
@@ -65,6 +65,7 @@ type conn struct {
 	// deadline at the end of a body, when it begins to listen for a disconnect.
 	earns, left time.Duration
 	ownsWrites  bool // a handler has set their deadline
+	hijacked    bool
 }
 
 func (c *conn) set(change func()) {
@@ -89,7 +90,7 @@ func (c *conn) Write(part []byte) (written int, err error) {
 	for {
 		owned := false
 		c.set(func() {
-			if owned = c.ownsWrites; !owned {
+			if owned = c.ownsWrites || c.hijacked; !owned {
 				_ = c.Conn.SetWriteDeadline(time.Now().Add(Stall)) // likewise
 			}
 		})

@@ -101,6 +101,9 @@ func TestEndpoint_CommitsOnlyASuccessInWhicheverProtocol(t *testing.T) {
 		"gRPC-Web succeeds":         {says(web, message+frame(0x80, "grpc-status: 0\r\n")), commits},
 		"gRPC-Web fails":            {says(web, message+frame(0x80, "grpc-message: no\r\ngrpc-status:13\r\n")), runsAgain},
 		"gRPC-Web is compressed":    {says(web, frame(0x81, zipped("Grpc-Status: 5\r\n"))), isStored},
+		"gRPC-Web succeeds in gzip": {with("Content-Encoding", "gzip", says(web, zipped(frame(0x80, "grpc-status: 0\r\n")))), commits},
+		"gRPC-Web fails in gzip":    {with("Content-Encoding", "gzip", says(web, zipped(frame(0x80, "grpc-status: 2\r\n")))), runsAgain},
+		"gRPC-Web can't be read":    {with("Content-Encoding", "br", says(web, "anything")), commits},
 		"gRPC-Web is cut":           {says(web, message[:7]), runsAgain},
 		"gRPC-Web succeeds in text": {says(web+"-text", inText(message)+inText(frame(0x80, "grpc-status:0\r\n"))), commits},
 		"gRPC-Web fails in text":    {says(web+"-text", inText(message)+inText(frame(0x80, "grpc-status:4\r\n"))), runsAgain},
@@ -138,6 +141,18 @@ func TestEndpoint_CommitsOnlyASuccessInWhicheverProtocol(t *testing.T) {
 			require.Equal(t, []any{first.Code, first.Body.String()}, []any{retry.Code, retry.Body.String()})
 		})
 	}
+}
+
+func TestEndpoint_CommitsANotificationBesideACallThatFails(t *testing.T) {
+	t.Parallel()
+	b := open(t, newPostgres(t, "pgx"))
+	r := b.request(1)
+	r.Body, r.ContentLength = io.NopCloser(strings.NewReader(`[{"method": "order"}, {"method": "ask", "id": 1}]`)), -1
+	serve(b.guard().Handler(func(w http.ResponseWriter, r *http.Request) {
+		require.NoError(t, only(b.insert(r.Context(), b.key(1))))
+		says("application/json", `[{"jsonrpc": "2.0", "error": {"message": "no"}, "id": 1}]`)(w, r)
+	}), r)
+	require.Equal(t, 1, b.rows(1))
 }
 
 // logging returns the log of a guard that only the test's goroutine uses.

@@ -85,6 +85,9 @@ func TestEndpoint_GivesARouterEachRunFromItsStart(t *testing.T) {
 		"mounted": func(root chi.Router, guard *httpguard.Guard, inner chi.Router) {
 			root.Mount("/v1", guard.Handler(inner.ServeHTTP))
 		},
+		"in a group": func(root chi.Router, guard *httpguard.Guard, inner chi.Router) {
+			root.With(guard.Middleware).Mount("/v1", inner)
+		},
 		"as middleware": func(root chi.Router, guard *httpguard.Guard, inner chi.Router) {
 			root.Use(guard.Middleware)
 			root.Mount("/v1", inner)
@@ -93,6 +96,7 @@ func TestEndpoint_GivesARouterEachRunFromItsStart(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b, root, inner := open(t, at), chi.NewRouter(), chi.NewRouter()
 			inner.Post("/orders", statuses(http.StatusTeapot)) // where a router would go on from the middle
+			inner.Post("/", statuses(http.StatusTeapot))
 			inner.Route("/shops/{shop}", func(shop chi.Router) {
 				shop.Post("/orders", func(w http.ResponseWriter, r *http.Request) {
 					assert.Equal(t, "7", chi.URLParam(r, "shop"))
@@ -165,6 +169,35 @@ func TestEndpoint_LetsTheAnswerToAGetStream(t *testing.T) {
 		}
 		b.has(1, b.post(server.Config.Handler, 1, created))
 	}, "pgx", "sql")
+}
+
+func TestEndpoint_EndsAStreamThatTakesAConnectionLate(t *testing.T) {
+	t.Parallel()
+	b := open(t, newPostgres(t, "pgx"))
+	r := b.request(1)
+	r.Method = http.MethodGet
+	serve(b.guard(func(c *httpguard.Config) { c.HandlerTimeout = time.Second }).Handler(func(w http.ResponseWriter, r *http.Request) {
+		require.NoError(t, http.NewResponseController(w).Flush())
+		select {
+		case <-r.Context().Done(): // the machine was too slow for the stream to begin
+		case <-time.After(1500 * time.Millisecond):
+			_ = execute(r.Context(), `SELECT`)
+		}
+		await.Receive(t, patience, r.Context().Done(), "it keeps its connection")
+	}), r)
+}
+
+func TestEndpoint_AnswersAnOutageThatAGetMeetsWith503(t *testing.T) {
+	t.Parallel()
+	b := open(t, newPostgres(t, "pgx"))
+	endpoint, r := b.guard().Handler(func(w http.ResponseWriter, r *http.Request) {
+		tx, _ := postgres.TxFrom(r.Context())
+		_, _ = io.WriteString(w, tx.Conn().PgConn().ParameterStatus("server_version"))
+	}), b.request(1)
+	r.Method = http.MethodGet
+	require.Equal(t, http.StatusOK, serve(endpoint, r).Code)
+	b.close()
+	require.Equal(t, http.StatusServiceUnavailable, serve(endpoint, r).Code)
 }
 
 // crowded is a store that notes how many ask it for a key at once.
