@@ -63,7 +63,7 @@ func (u *sqlUnit) failure(ctx context.Context) error {
 	case u.unchecked.Load():
 		return errMayHaveSwitched
 	case busy != nil, !u.tx.guarded.Load() && !u.tx.used.Load(), known && last.at == u.earlier.at:
-		return nil
+		return nil //nolint:nilerr // open rows are not the cause of a failure
 	case !known, last.Code == db.InFailedTransaction: // a later statement of the handler has hidden the cause
 		return u.unseenFailure(ctx)
 	case !isTrouble(&last.PgError):

@@ -198,6 +198,7 @@ func TestEndpoint_TellsADeadlockFromARefusalOnDatabaseSQL(t *testing.T) {
 		}
 		survivesConflicts(b)
 		refusing := b.guard().Middleware(b.handler(func(ctx context.Context) int { return blaming(b.fail(ctx)) }))
-		require.Equal(t, b.at.Driver == "sql", b.post(refusing, 2, refused) == b.post(refusing, 2, refused), "it is stored if its cause can be seen")
+		first := b.post(refusing, 2, refused)
+		require.Equal(t, b.at.Driver == "sql", first == b.post(refusing, 2, refused), "it is stored if its cause can be seen")
 	}, "sql", "pq")
 }
