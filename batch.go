@@ -11,7 +11,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/conflict"
 	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/store"
 )
@@ -55,8 +55,15 @@ type batch struct {
 	doubtful atomic.Bool
 }
 
-var errReordered = &engine.SinglesError{
-	Why:    "the handler calls ContextOf after it has sorted or filtered its slice, so an event could go to another message",
+// use is called with an index that the handler takes for that of a message.
+func (b *batch) use(i int) {
+	if len(b.messages) > 1 && !b.isInPlace(i) {
+		b.doubtful.Store(true)
+	}
+}
+
+var errReordered = &conflict.SinglesError{
+	Why:    "the handler uses ContextOf after it has sorted or filtered its slice, so an event could go to another message",
 	Advice: "publish before you sort or filter, or change a copy and keep each message's index",
 }
 
@@ -64,7 +71,7 @@ var errReordered = &engine.SinglesError{
 // index as the handler got it. An event then has the same ID, trace and correlation ID in whatever batch its message comes.
 // The result has none of the values and deadlines that the handler has added to ctx.
 //
-// If the handler has moved another message to that index, the call of the handler is rolled back, and messages come one by one for a
+// If the handler has moved another message to that index, now or when it publishes, the call of the handler is rolled back, and messages come one by one for a
 // minute. That is logged, and uses up no attempt.
 //
 // It panics if i is out of range, or if ctx is not from such a handler.
@@ -77,10 +84,8 @@ func ContextOf(ctx context.Context, i int) context.Context {
 	if i < 0 || i >= len(of.messages) {
 		panic(fmt.Sprintf("oncebox.ContextOf: the context has %d messages from HandleAll, and none with index %d", len(of.messages), i))
 	}
-	if len(of.messages) > 1 && !of.isInPlace(i) {
-		of.doubtful.Store(true)
-	}
-	inside.message = of.messages[i]
+	of.use(i)
+	inside.message, inside.index = of.messages[i], i
 	return inside.in(inside.message.Context())
 }
 

@@ -283,6 +283,7 @@ type scope struct {
 	of      *core
 	message *message.Message // nil outside a handler, and for a whole batch
 	batch   *batch           // nil outside a handler of HandleAll
+	index   int              // of message in batch
 	outbox  outbox.Config
 	// locksOrder locks the key of each message with an order tag.
 	locksOrder bool

@@ -28,6 +28,8 @@ func Publish(ctx context.Context, topic string, value any, edits ...func(*outbox
 	}
 	if inside.batch != nil && inside.message == nil {
 		return fmt.Errorf("publish %T: %w", value, errWhoseEvent)
+	} else if inside.batch != nil {
+		inside.batch.use(inside.index)
 	}
 	err := inside.publish(ctx, appenderOf(inside.of.db.store), topic, value, edits)
 	if errors.Is(err, store.ErrNoTx) {

@@ -14,7 +14,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/bell"
-	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/conflict"
 	"github.com/oncebox/oncebox/internal/msgtype/decoded"
 	"github.com/oncebox/oncebox/store"
 )
@@ -54,11 +54,11 @@ func (h *Harness) DeliverBatch(msgs ...*message.Message) (acked int, err error) 
 // inBatch is the scenario of a handler that takes batches.
 const inBatch = "batch of one entity"
 
-// siblings returns messages of one entity, or nil. Their keys fall, so that a handler which sorts them moves them.
+// siblings returns messages of one entity, or nil. Their keys are in no order, so that a handler which sorts by them moves them.
 func (c Case) siblings() (all []*message.Message) {
 	typed, _ := c.Harness.config.Key.(decoded.Keyer)
 	keys := make(map[dedup.Key]bool)
-	for number := 3; number > 0; number-- {
+	for _, number := range []int{2, 3, 1} {
 		msg := copyOf(c.Message())
 		msg.UUID, msg.Payload = fmt.Sprint("sibling-", number), typed.Sibling(msg, number)
 		middleware.SetCorrelationID(msg.UUID, msg)
@@ -98,7 +98,7 @@ func compareBatch(t *testing.T, judge testing.TB, open func(t *testing.T) Case) 
 	}
 	c := opened(t, open)
 	_, err := c.Harness.DeliverBatch(c.siblings()...)
-	_, unshared := errors.AsType[*engine.SinglesError](err)
+	_, unshared := errors.AsType[*conflict.SinglesError](err)
 	switch now, wanted := c.effects(), singly[0]; {
 	case unshared, errors.Is(err, errCutShort):
 		t.Logf("The consumer gives the handler its messages one by one: %v", err)

@@ -59,6 +59,9 @@ func (g *Guard) meaningOf(m *recording) error {
 	if told := m.told.Load(); told != 0 {
 		return g.meaning(int(told))
 	}
+	if m.code == statusCanceled && m.whole {
+		return failed(m.code)
+	}
 	if m.code != http.StatusOK {
 		return own
 	}

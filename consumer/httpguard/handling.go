@@ -10,7 +10,7 @@ import (
 
 // Fail says that the request of ctx has failed, whatever its handler answers. It is for protocols that report errors under the status
 // 200. The guard acts as if the answer had the given status, and sends the answer as it is. So the writes are dropped; after 422 a retry
-// gets the same answer, and after 503 it runs again. A status that is not from 400 to 599 counts as 500.
+// gets the same answer, and after 503 it runs again. A status that is not from 400 to 599 counts as 500. The last call counts.
 //
 // The errors of gRPC and Connect need no such call. Nor do those of JSON-RPC and GraphQL behind a transactional guard, unless the
 // answer has results too. Fail is safe for concurrent use. It does nothing if no guard records the answer, as in Observe mode.

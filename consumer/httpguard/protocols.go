@@ -16,7 +16,7 @@ import (
 // Some protocols report a failure under the status 200. A handler may speak several, and its client must not choose what commits.
 
 // codes are those of gRPC, by their number. Each has its name and its status in the protocol Connect; see
-// https://connectrpc.com/docs/protocol#error-codes. Only "canceled" differs: as a 499, it would be final.
+// https://connectrpc.com/docs/protocol#error-codes. Only "canceled" differs; see statusCanceled.
 var codes = []struct {
 	name   string
 	status int
@@ -40,10 +40,13 @@ var codes = []struct {
 	{"unauthenticated", 401},
 }
 
+// statusCanceled is what Connect answers for a call that was cancelled. Like other 4xx, it would be final.
+const statusCanceled = 499
+
 // Why an answer may be a failure although it counts as a success.
 const (
 	doubtUnread = "its last frame can't be read"
-	doubtPartly = "it has both errors and results"
+	doubtPartly = "it has errors, and may have results too"
 )
 
 // statusWithin returns the status for which an answer of 200 stands.
@@ -171,7 +174,7 @@ func unzipped(content []byte) []byte {
 // statusInJSON finds the errors of JSON-RPC and GraphQL. Neither says whether one is final, so the answer is not stored. An answer
 // with any result is a success: its client would miss the effect.
 func statusInJSON(body, request []byte) (status int, doubt string) {
-	if !bytes.Contains(body, []byte(`"error`)) || !bytes.Contains(body, []byte(`"message"`)) {
+	if !bytes.Contains(body, []byte(`"error`)) {
 		return http.StatusOK, ""
 	}
 	if body = bytes.TrimSpace(body); body[0] != '[' {
@@ -182,8 +185,9 @@ func statusInJSON(body, request []byte) (status int, doubt string) {
 		return http.StatusOK, ""
 	}
 	var errs, results bool
+	isQuery := bytes.Contains(request, []byte(`"query"`)) || bytes.Contains(request, []byte(`"persistedQuery"`))
 	for _, one := range all {
-		hasErrors, hasResults := outcomeOf(one)
+		hasErrors, hasResults := outcomeOf(one, isQuery)
 		errs, results = errs || hasErrors, results || hasResults
 	}
 	var calls []json.RawMessage
@@ -196,21 +200,26 @@ func statusInJSON(body, request []byte) (status int, doubt string) {
 	return http.StatusInternalServerError, ""
 }
 
-// outcomeOf takes whatever is not exactly a response of either protocol for a result.
-func outcomeOf(response map[string]json.RawMessage) (hasErrors, hasResults bool) {
-	if string(response["jsonrpc"]) == `"2.0"` {
-		hasErrors = bytes.HasPrefix(response["error"], []byte("{"))
-		return hasErrors, !hasErrors
+// outcomeOf takes whatever is not exactly a response of either protocol for a result. Only the request tells GraphQL's errors without
+// data from those of an ordinary report.
+func outcomeOf(response map[string]json.RawMessage, isQuery bool) (hasErrors, hasResults bool) {
+	failed := response["error"] != nil && string(response["error"]) != "null"
+	if string(response["jsonrpc"]) == `"2.0"` || len(response) == 3 && response["id"] != nil && string(response["result"]) == "null" { // or 1.0
+		return failed, !failed
 	}
 	var errs []struct{ Message *string }
-	var data map[string]json.RawMessage
-	delete(response, "extensions")
-	if len(response) != 2 || json.Unmarshal(response["errors"], &errs) != nil || len(errs) == 0 || errs[0].Message == nil ||
-		json.Unmarshal(response["data"], &data) != nil {
+	if delete(response, "extensions"); json.Unmarshal(response["errors"], &errs) != nil || len(errs) == 0 || errs[0].Message == nil {
 		return false, true
 	}
-	for _, field := range data {
-		hasResults = hasResults || string(field) != "null"
+	if len(response) == 1 {
+		return true, !isQuery
+	}
+	var data map[string]json.RawMessage
+	if len(response) != 2 || json.Unmarshal(response["data"], &data) != nil {
+		return false, true
+	}
+	for name, field := range data {
+		hasResults = hasResults || name != "__typename" && string(field) != "null"
 	}
 	return true, hasResults
 }

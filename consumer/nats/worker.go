@@ -46,9 +46,7 @@ func (r *reader) newWorker() (*worker, error) {
 		Output: r.output, Log: r.log, Batch: r.config.Batch, NackDelay: r.config.NackDelay, Brake: r.output.Brake(),
 		Message: w.message, Settle: w.settle,
 	}
-	if w.Brake != nil && r.config.MaxDeliver == Unlimited {
-		w.Returns = subscription.RetriesReturned
-	}
+	w.Returns = w.Brake != nil && r.config.MaxDeliver == Unlimited
 	return w, nil
 }
 

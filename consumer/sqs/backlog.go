@@ -73,7 +73,7 @@ func (b *backlog) dispatch() {
 	for len(b.waiting) > 0 && b.workers < b.config.Concurrency {
 		j := &job{backlog: b}
 		handover := &subscription.Handover[*receipt]{
-			Output: b.output, Log: b.log, Batch: b.config.Batch, NackDelay: b.config.NackDelay, Brake: b.brake, Returns: subscription.AllReturned,
+			Output: b.output, Log: b.log, Batch: b.config.Batch, NackDelay: b.config.NackDelay, Brake: b.brake, Returns: true,
 			Message: j.message, Settle: j.settle,
 		}
 		for taken := 0; len(b.waiting) > 0 && taken < handover.Room(); b.waiting = b.waiting[1:] {

@@ -194,8 +194,6 @@ func (r *reader) receive(ctx context.Context, into *backlog) (more bool) {
 		deadline.Sleep(ctx, time.Second-time.Since(asked))
 		return false
 	}
-	if into.put(into.receipts.take(said.Messages, asked)); r.brake.On() { // most of them only go back
-		deadline.Sleep(ctx, time.Second)
-	}
+	into.put(into.receipts.take(said.Messages, asked))
 	return len(said.Messages) == mostInRequest && time.Since(asked) < time.Second // a later one has waited, as for a FIFO group
 }

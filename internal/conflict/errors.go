@@ -23,3 +23,8 @@ var ErrAtCommit = errors.New("a constraint or a trigger has refused the writes a
 type StatementError struct{ Text string }
 
 func (e *StatementError) Error() string { return "a statement has failed: " + e.Text }
+
+// SinglesError is returned for a batch whose messages might have other effects than one by one. They then come so for a while.
+type SinglesError struct{ Why, Advice string }
+
+func (e *SinglesError) Error() string { return e.Why + ": " + e.Advice }

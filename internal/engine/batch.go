@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/bell"
+	"github.com/oncebox/oncebox/internal/conflict"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/internal/text/mask"
@@ -225,7 +226,7 @@ func (c *Transactional) failedBatch(ctx context.Context, b *batch, err error) {
 	if errors.Is(err, errCallTimeout) { // the call has no time for smaller ones, and the next would try the same batch
 		c.sharing.size.failed(1)
 	}
-	if cause, is := errors.AsType[*SinglesError](err); is {
+	if cause, is := errors.AsType[*conflict.SinglesError](err); is {
 		c.sharing.rest()
 		c.ExplainSingles(ctx, cause.Why, cause.Advice)
 		return
@@ -254,11 +255,6 @@ func (c *Transactional) failedBatch(ctx context.Context, b *batch, err error) {
 
 // unexplained is more failed batches than it takes to find one bad message among a thousand.
 const unexplained = 12
-
-// SinglesError is returned by [Batch].RunAll if its messages might have other effects than one by one. They then come so for a while.
-type SinglesError struct{ Why, Advice string }
-
-func (e *SinglesError) Error() string { return e.Why + ": " + e.Advice }
 
 // claimed returns the delivery with the given claim number.
 func (b *batch) claimed(number int) *delivery {

@@ -284,7 +284,7 @@ func (n *Endpoint) handleIn(ctx, inside context.Context, x *exchange, unit store
 		return fault
 	case final && late: // it may have taken its timeout for the client's mistake
 		return errHandlerTimeout
-	case unseen && x.claim.Isolation > sql.LevelReadCommitted && x.unseen < spareRuns:
+	case unseen && x.claim.Isolation > sql.LevelReadCommitted && x.unseen < unseenRuns:
 		x.unseen++
 		return store.ErrConflict
 	case final && x.repeats: // it says nothing about the leased run before it
@@ -300,6 +300,9 @@ func (n *Endpoint) handleIn(ctx, inside context.Context, x *exchange, unit store
 	}
 	return failure
 }
+
+// unseenRuns is how often a strict transaction runs again for what may be a conflict. A true refusal takes about a second then.
+const unseenRuns = 15
 
 // park has the next attempt record that the outcome is unknown.
 func (x *exchange) park(why error) error {

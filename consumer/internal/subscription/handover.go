@@ -26,10 +26,11 @@ type Handover[M any] struct {
 	Batch int
 	// NackDelay is the redelivery delay unless the consumer requests another.
 	NackDelay time.Duration
-	// Brake is nil unless the broker goes on past a nack, and no lanes obey a brake. While it is on, a message waits for its turn,
-	// unless the subscriber Returns it.
-	Brake   *feedback.Brake
-	Returns Returned
+	// Brake is nil unless the broker goes on past a nack, and no lanes obey a brake. While it is on, a message waits for its turn.
+	Brake *feedback.Brake
+	// Returns has a retry without a turn nacked instead, so that new messages get by. It is not for a broker that drops a message after
+	// too many deliveries. There, retries and new messages share their turns.
+	Returns bool
 	// Message builds a new message in ctx for each delivery. It returns nil if one can't be decoded.
 	Message func(ctx context.Context, one M) *message.Message
 	// Settle is called with each outcome, in order; away is the redelivery delay after a nack. It reports
@@ -130,6 +131,7 @@ func (h *Handover[M]) one(ctx, stopping, patience context.Context, first *letter
 	note, id := flow.NoteOf(first.msg), first.msg.UUID
 	probe := h.probeOf(note, id)
 	if instead, away := h.awaitTurn(stopping, note, probe); away > 0 {
+		note.Tell(feedback.Neutral)
 		return h.Settle(all[0], instead, away), nil
 	}
 	var mu sync.Mutex // guards next and over: a handler may outlive its subscription
@@ -148,7 +150,7 @@ func (h *Handover[M]) one(ctx, stopping, patience context.Context, first *letter
 	became, away := h.Output.deliver(stopping, patience, h.Log, first.msg, h.NackDelay)
 	if h.Brake != nil && became == Acked && note.Outcome() == feedback.Neutral {
 		h.Brake.Wasted(probe)
-	} else if h.Returns != NoneReturned && became == Nacked && note.Outcome() == feedback.Failed {
+	} else if h.Returns && became == Nacked && note.Outcome() == feedback.Failed {
 		h.Brake.NoteTried(id)
 	}
 	if h.noteRoom(first.feedback, became) == 0 && h.Batch > 1 && became == Acked && !h.Output.wiring.Explained.Load() {
@@ -166,22 +168,9 @@ func (h *Handover[M]) one(ctx, stopping, patience context.Context, first *letter
 	return h.Settle(all[0], became.settled(), away), next
 }
 
-// Returned says which messages go back to their broker if a brake has no turn for them.
-type Returned int
-
-const (
-	// NoneReturned is for a broker that may drop a message after too many deliveries. Since retries would keep all new messages
-	// waiting, they share their turns.
-	NoneReturned Returned = iota
-	// RetriesReturned are settled as Nacked, so that new messages get by.
-	RetriesReturned
-	// AllReturned are settled as Unseen.
-	AllReturned
-)
-
 // probeOf does not take a message that was only returned for a retry: it may be the one that succeeds.
 func (h *Handover[M]) probeOf(note *flow.Note, id string) feedback.Probe {
-	if h.Returns != NoneReturned && note.Again && h.Brake.HasTried(id) {
+	if h.Returns && note.Again && h.Brake.HasTried(id) {
 		return feedback.Retry
 	}
 	return feedback.New
@@ -194,9 +183,9 @@ func (h *Handover[M]) awaitTurn(stopping context.Context, note *flow.Note, probe
 	}
 	for note.Brake = h.Brake; !note.Last; {
 		switch wait := h.Brake.Ask(probe, h.NackDelay); {
-		case wait > 0 && h.Returns == RetriesReturned && probe == feedback.Retry:
+		case wait > 0 && probe == feedback.Retry:
 			return Nacked, 10 * h.NackDelay
-		case wait == 0, h.Returns == AllReturned, !deadline.Sleep(stopping, wait):
+		case wait == 0, !deadline.Sleep(stopping, wait):
 			return Unseen, wait
 		}
 	}

@@ -24,7 +24,7 @@ const (
 	Acked Outcome = iota
 	// Nacked: the handler nacked it; it must be redelivered after a delay.
 	Nacked
-	// Unseen: no handler has seen it, since the subscription stops or brakes.
+	// Unseen: no handler has seen it, since the subscription stops.
 	Unseen
 	// Abandoned: its handler is still running, and is waited for no longer.
 	Abandoned

@@ -198,9 +198,12 @@ func TestSubscriber_WaitsForAMissingQueueAndRefusesWhatCanBeNone(t *testing.T) {
 func TestSubscriber_NamesARedrivePolicyThatStrikesFirst(t *testing.T) {
 	onBothKinds(t, func(t *testing.T, b *bed) {
 		needed := map[string]int{standard: 3, fifo: 30}[b.kind]
-		b.withRedrivePolicy(needed)
+		b.withRedrivePolicy(1000)
 		b.subscribe(sqs.Config{MaxAttempts: 3})
 		require.Empty(t, b.log.String())
+		b.withRedrivePolicy(needed)
+		b.subscribe(sqs.Config{MaxAttempts: 3})
+		require.Contains(t, b.log.String(), "which covers an outage of")
 
 		b.queue = sqstest.NewQueue(t, b.kind, nil)
 		dead := b.withRedrivePolicy(1)

@@ -114,6 +114,12 @@ func TestEndpoint_CommitsOnlyASuccessInWhicheverProtocol(t *testing.T) {
 		"JSON-RPC fails":            {says(plain, `{"jsonrpc": "2.0", "error": {"code": -32603, "message": "no"}, "id": 1}`), runsAgain},
 		"JSON-RPC half succeeds":    {says(plain, `[{"jsonrpc": "2.0", "error": {"message": "no"}}, {"jsonrpc": "2.0", "result": 1}]`), commits},
 		"GraphQL fails":             {says(plain, `{"errors": [{"message": "no"}], "data": {"place": null}}`), runsAgain},
+		"JSON-RPC 1.0 fails":        {says(plain, `{"id": 1, "result": null, "error": "no"}`), runsAgain},
+		"JSON-RPC 1.0 succeeds":     {says(plain, `{"id": 1, "result": null, "error": null}`), commits},
+		"GraphQL has only a type":   {says(plain, `{"errors": [{"message": "no"}], "data": {"__typename": "Mutation", "pay": null}}`), runsAgain},
+		`a "query" has no data`:     {says(plain, `{"errors": [{"message": "no"}]}`), runsAgain}, // the request's body has the test's name
+		"a report has only errors":  {says(plain, `{"errors": [{"message": "line 8"}]}`), commits},
+		"Connect is cancelled":      {statuses(499), runsAgain},
 		"GraphQL fails in gzip":     {with("Content-Encoding", "gzip", says(plain, zipped(`{"data": null, "errors": [{"message": "no"}]}`))), runsAgain},
 		"GraphQL half succeeds":     {says(plain, `{"errors": [{"message": "no"}], "data": {"place": {"id": 1}, "mail": null}}`), commits},
 		"a report lists errors":     {says(plain, `{"imported": 7, "errors": [{"message": "line 8"}]}`), commits},

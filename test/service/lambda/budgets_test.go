@@ -45,13 +45,16 @@ func TestLambda_BrakesOnEachStore(t *testing.T) {
 		b.MaxAttempts = 2
 		f := b.warm()
 		for receives := range 3 {
-			_, err := f.invoke(t.Context(), b.aged(time.Minute, receives+1, numbered("bad%d", 100)...))
+			_, err := f.invoke(t.Context(), b.aged(time.Minute, receives+1, numbered("bad%d", 34)...))
 			require.NoError(t, err)
 		}
 		require.Contains(t, f.logged(), feedback.BrakeOn)
 		letters, err := f.store.ListLetters(t.Context(), store.LetterQuery{}, 100)
 		require.NoError(t, err)
 		require.Less(t, len(letters), 32)
+		_, err = f.invoke(t.Context(), b.aged(time.Minute, 9, append(numbered("bad%d", 36), "healthy")...))
+		require.NoError(t, err)
+		require.Contains(t, f.ran(), "healthy", "it was only returned so far, and must get by")
 	})
 }
 
