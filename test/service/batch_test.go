@@ -283,3 +283,16 @@ func TestHandleAll_ShowsAnErrorThatOnlyABatchHas(t *testing.T) {
 	})
 	require.Regexp(t, `WARN msg="batches keep failing.*SQLSTATE 21000`, s.log.String())
 }
+
+func TestHandleAll_NoticesASortThatFollowsContextOf(t *testing.T) {
+	s := setup(t).shop()
+	oncebox.HandleAll(s.Service, "billing", "orders", func(ctx context.Context, _ pgx.Tx, all []OrderPlaced) error {
+		first := oncebox.ContextOf(ctx, 0)
+		slices.Reverse(all)
+		return oncebox.Publish(first, "invoices", Invoiced{all[0].OrderID})
+	})
+	h := consumertest.Service(t, s.Service, "billing", nil)
+	_, err := h.DeliverBatch(consumertest.Value(t, s.Service, OrderPlaced{"o1", 1})(), consumertest.Value(t, s.Service, OrderPlaced{"o2", 1})())
+	require.ErrorContains(t, err, "sorted or filtered its slice")
+	require.Empty(t, h.Sent())
+}
