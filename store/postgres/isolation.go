@@ -91,3 +91,28 @@ func (u *sqlUnit) levelFault(err error) error {
 	}
 	return levelFault(u.level, err)
 }
+
+// ignoredConflict returns a serialization failure that a handler has rolled back to a savepoint. What it has left out for that would
+// have worked at READ COMMITTED.
+func (u *unit) ignoredConflict() error {
+	if !db.IsStrict(u.level) {
+		return nil
+	}
+	u.shared.mu.Lock()
+	defer u.shared.mu.Unlock()
+	if u.shared.troubles.catchUp(u.inner); db.SQLState(u.shared.troubles.first) != db.SerializationFailure {
+		return nil
+	}
+	return asConflict(u.shared.troubles.first)
+}
+
+// ignoredConflict sees only the last error, and only with the driver of pgx.
+func (u *sqlUnit) ignoredConflict() error {
+	if !db.IsStrict(u.level) {
+		return nil
+	}
+	if last, known := u.lastError(); known && last.at != u.earlier.at && last.Code == db.SerializationFailure {
+		return asConflict(&last.PgError)
+	}
+	return nil
+}

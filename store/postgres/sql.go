@@ -177,6 +177,9 @@ func (s *SQLStore) beginUnit(ctx context.Context, claim dedup.ClaimID, consumer 
 		if err == nil {
 			u := s.newUnit(tx, claim)
 			u.conn, u.use, u.level = conn, &consumer.Use, level
+			if db.IsStrict(level) {
+				u.earlier, _ = u.lastError()
+			}
 			return u, nil
 		}
 		_ = conn.Close() // BeginTx has closed a broken one
@@ -234,7 +237,7 @@ type sqlUnit struct {
 
 	conn    *sql.Conn   // of a consumer's unit; nil: the transaction has one of the pool
 	before  []db.Call   // go before COMMIT in a batch
-	earlier serverError // the last of conn before the handler of an endpoint
+	earlier serverError // the last of conn before the handler, for an endpoint or a strict level
 }
 
 // release gives the connection of a consumer's unit back, or closes it if it is [db.Useless].
@@ -316,6 +319,9 @@ func (u *sqlUnit) finish(ctx context.Context) error {
 	defer u.release()
 	u.ended = true
 	u.tx.close()
+	if err := u.ignoredConflict(); err != nil {
+		return errors.Join(err, u.undo())
+	}
 	u.last = u.look(u.tx.used.Load(), &u.signs, u.store.db.Schema, u.last)
 	err := u.beforeCommit(context.WithoutCancel(ctx))
 	switch dropped := u.tx.incomplete(); {

@@ -77,7 +77,7 @@ type shared struct {
 	catalog  *catalog.Catalog // nil unless a batch was asked for its leftovers
 	leftover string           // see [store.Leftovers]
 	open     func() error     // begins the transaction at its first use; nil if it has begun
-	troubles *troubles        // nil unless its handler answers with a status
+	troubles *troubles        // nil unless its handler answers with a status, or its level is strict
 	roles    roleUse          // by handlers
 	handlers []managedTx      // of all claims, in their order; nil for one of WithTx
 	queued   []queued         // waits for the next round trip

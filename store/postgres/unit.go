@@ -65,6 +65,9 @@ func (u *unit) attach(inner pgx.Tx) {
 // prepare makes a handler's transaction for each claim. They can't be used before attach.
 func (u *unit) prepare(claims ...dedup.ClaimID) {
 	u.shared.gists, u.shared.setbacks = u.store.gists, u.store.setbacks
+	if db.IsStrict(u.level) {
+		u.shared.troubles = new(troubles)
+	}
 	u.shared.handlers = make([]managedTx, len(claims))
 	for number, claim := range claims {
 		tx := &u.shared.handlers[number]
@@ -113,7 +116,7 @@ func (u *unit) finish(ctx context.Context) error {
 	}
 	defer u.release()
 	used := u.close()
-	err := u.committable()
+	err := cmp.Or(u.ignoredConflict(), u.committable())
 	if err == nil {
 		err = u.unguard(ctx)
 	}

@@ -104,3 +104,16 @@ func TestIsolation_IsRefusedWhereItWouldNotHold(t *testing.T) {
 	leased := configure(isolated(sql.LevelSerializable), func(c *httpguard.Config) { c.Recovery = consumer.Manual() })
 	require.ErrorContains(t, only(httpguard.New(memory.New(), leased)), "Isolation")
 }
+
+func TestEndpoint_RunsAgainAfterAConflictThatItsHandlerHasIgnored(t *testing.T) {
+	t.Parallel()
+	onDrivers(t, func(t *testing.T, b *bed) {
+		b.has(1, b.post(b.guard(isolated(sql.LevelSerializable)).Handler(b.handler(func(ctx context.Context) int {
+			if b.runs.Load() == 1 {
+				_ = cmp.Or(execute(ctx, `SAVEPOINT optional`), raise(ctx, "40001"), execute(ctx, `ROLLBACK TO optional`))
+			}
+			return created
+		})), 1, created))
+		require.EqualValues(t, 2, b.runs.Load())
+	}, "pgx", "sql")
+}
