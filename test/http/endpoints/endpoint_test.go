@@ -3,6 +3,7 @@ package endpoints_test
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"io"
 	"net/http"
@@ -104,7 +105,9 @@ func holdsDuplicates(b *bed) {
 		for _, one := range answers {
 			b.has(number, one.Body.String())
 		}
-		require.EqualValues(b.t, 2+number, b.runs.Load())
+		if b.at.Isolation == sql.LevelDefault { // otherwise a key is looked up before its lock, so a duplicate may run and be rolled back
+			require.EqualValues(b.t, 2+number, b.runs.Load())
+		}
 	}
 }
 
