@@ -3,6 +3,7 @@ package growth_test
 import (
 	"context"
 	"crypto/rand"
+	"database/sql"
 	"sync"
 	"testing"
 	"time"
@@ -156,6 +157,9 @@ func (s scene) claims(ctx context.Context) {
 			check(s.st.ForgetClaim(ctx, store.ClaimOrder{ClaimID: claim.ID, Who: who, Why: why}))
 		}
 	}
+	strict := newClaim(time.Now().Add(-postgres.RingMaxAge))
+	strict.Isolation = sql.LevelSerializable
+	s.handle(ctx, strict, nil)
 	must2(s.st.AppliedVersion(ctx, entity))
 	check(s.st.NoteStale(ctx, store.Claim{Entity: entity, Version: 1}))
 	for _, dry := range []bool{true, false} {
@@ -270,6 +274,9 @@ func (s scene) records(ctx context.Context) {
 	claim.NewKeys = 1000
 	check(must2(s.st.BeginRecord(ctx, claim, nil)).Settle(ctx, store.Ending{}))
 	check(must2(s.st.BeginRecord(ctx, claim, &must(s.st.Find(ctx, claim.ID, "")).Record)).Settle(ctx, store.Ending{}))
+	claim = newRecord()
+	claim.Isolation = sql.LevelSerializable
+	check(must2(s.st.BeginRecord(ctx, claim, nil)).Settle(ctx, store.Ending{}))
 }
 
 // groups has callers wait for the only connection, so that they share statements.
