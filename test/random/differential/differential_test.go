@@ -32,7 +32,7 @@ func compareBooks(t *testing.T, s settings) {
 	require.Zero(t, total.verdicts[differed], "programs that differed")
 	require.Zero(t, total.verdicts[stalled], "programs that stalled")
 	require.Less(t, total.verdicts[refused], s.programs/5, "programs that were refused")
-	require.Greater(t, total.shared, s.programs/20, "programs in which messages shared a transaction")
+	require.Greater(t, total.shared, s.programs/10, "programs in which messages shared a transaction")
 }
 
 func TestDifferential_WhatItHasFoundStaysMended(t *testing.T) {
