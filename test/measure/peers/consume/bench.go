@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// schema holds everything that a run makes in the database.
+	// schema holds everything that a run makes in the database. With -door, it begins the name of each kind's own.
 	schema = "oncebox_consume"
 	// orderID is the header with the number of an order, which is its key.
 	orderID = "order_id"
@@ -50,29 +50,31 @@ func (b *bench) fill(ctx context.Context, orders int) error {
 		return err
 	}
 	b.filled[orders] = topic
-	return b.Fill(ctx, orders, func(n int) *kgo.Record { return b.newOrder(topic, n, fmt.Sprint("order-", n)) })
+	return b.Fill(ctx, orders, func(n int) *kgo.Record { return b.newOrder(topic, n%b.partitions, fmt.Sprint("order-", n)) })
 }
 
-// newOrder is the nth message of a topic, as Watermill's own publisher sends it.
-func (b *bench) newOrder(topic string, n int, id string) *kgo.Record {
+// newOrder is a message as Watermill's own publisher sends it.
+func (b *bench) newOrder(topic string, partition int, id string) *kgo.Record {
 	var key []byte
 	if b.keyed {
 		key = []byte(id)
 	}
-	return &kgo.Record{Topic: topic, Partition: int32(n % b.partitions), Key: key, Value: payloadOf(id), Headers: []kgo.RecordHeader{
+	return &kgo.Record{Topic: topic, Partition: int32(partition), Key: key, Value: payloadOf(id), Headers: []kgo.RecordHeader{
 		{Key: orderID, Value: []byte(id)}, {Key: "_watermill_message_uuid", Value: []byte(id)},
 	}}
 }
 
 const createInvoice = `
-CREATE TABLE ` + schema + `.invoice (
+CREATE TABLE invoice (
 	id        bigint      GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
 	order_id  text        NOT NULL,
 	amount    bigint      NOT NULL,
 	body      text        NOT NULL,
 	issued_at timestamptz NOT NULL DEFAULT now()
 );
-CREATE TABLE ` + schema + `.answer (key text PRIMARY KEY, body bytea NOT NULL)`
+CREATE TABLE answer (key text PRIMARY KEY, body bytea NOT NULL);
+CREATE TABLE account (id integer PRIMARY KEY, cents bigint NOT NULL) WITH (fillfactor = 50);
+INSERT INTO account SELECT generate_series(0, 999), 0`
 
 // newTables begins a turn: nothing is claimed, there are no invoices, and all connections are open.
 func (b *bench) newTables(ctx context.Context, lanes int) (*pgxpool.Pool, error) {

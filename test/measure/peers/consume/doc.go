@@ -11,7 +11,7 @@
 //	main.go    flags, and the rounds
 //	kinds.go   the ways to handle an order
 //	typed.go   typed handlers, and their untyped twins
-//	door.go    what -door measures: those, and HTTP endpoints
+//	door.go    what -door measures: those, and endpoints.go; rotation.go is how
 //	twins.go   the same kinds with lanes and Defer, for -lanes and -defer
 //	turn.go    one turn: its group, its time, its books
 //	latency.go one message in an idle system

@@ -36,7 +36,7 @@ var kinds = []kind{
 	{"batch", "oncebox, Batch: 100", 4, true, addClaimed(100, insert), true},
 	{"queued", "oncebox, Batch: 100, postgres.Queue", 8, false, addClaimed(100, queueInsert), true},
 	{"copy", "oncebox, Batch: 1000, HandleAll with COPY", 16, false, addCopy(1000), true},
-	{"untyped", "oncebox, Batch: 100, key and fingerprint from JSON", 4, false, addUntyped, false},
+	{"untyped", "oncebox, Batch: 100, key and fingerprint from JSON", 4, false, addUntyped(100), false},
 	{"typed", "the same as a typed handler of a service", 4, false, addTyped(100, handleEach), false},
 }
 
@@ -48,7 +48,7 @@ func names(all []kind) []string {
 	return keys
 }
 
-const insertInvoice = `INSERT INTO ` + schema + `.invoice (order_id, amount, body) VALUES ($1, $2, $3)`
+const insertInvoice = `INSERT INTO invoice (order_id, amount, body) VALUES ($1, $2, $3)`
 
 // values are the row of a message.
 func values(msg *message.Message) []any {
@@ -131,7 +131,7 @@ func copyAll(ctx context.Context, messages []*message.Message) error {
 		return err
 	}
 	rows := pgx.CopyFromSlice(len(messages), func(i int) ([]any, error) { return values(messages[i]), nil })
-	_, err = tx.CopyFrom(ctx, pgx.Identifier{schema, "invoice"}, []string{"order_id", "amount", "body"}, rows)
+	_, err = tx.CopyFrom(ctx, pgx.Identifier{"invoice"}, []string{"order_id", "amount", "body"}, rows)
 	return err
 }
 
@@ -150,7 +150,7 @@ func (t *turn) wire(batch int) (*consumer.Consumer, message.Subscriber, error) {
 
 // consumer returns that of the turn, which tells of each message that it has committed.
 func (t *turn) consumer() (*consumer.Consumer, error) {
-	st, err := postgres.New(t.pool, postgres.Config{Schema: schema})
+	st, err := postgres.New(t.pool, postgres.Config{Schema: t.schema})
 	if err != nil {
 		return nil, fmt.Errorf("open store: %w", err)
 	}
@@ -158,7 +158,7 @@ func (t *turn) consumer() (*consumer.Consumer, error) {
 		t.key = consumer.Metadata(orderID)
 	}
 	return consumer.New(st, consumer.Config{
-		Name: "billing", Key: t.key, Fingerprint: t.fingerprint, Concurrency: cmp.Or(t.lanes, t.partitions), Retention: 15 * 24 * time.Hour, OnEvent: t.count,
+		Name: "billing", Key: t.key, Fingerprint: t.fingerprint, Concurrency: cmp.Or(t.lanes, t.workers), Retention: 15 * 24 * time.Hour, OnEvent: t.count,
 	})
 }
 

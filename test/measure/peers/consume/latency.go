@@ -39,7 +39,7 @@ func (b *bench) latency(ctx context.Context, chosen []kind, messages int, out io
 		if err != nil {
 			return err
 		}
-		waiting[i] = &turn{bench: b, pool: pool, topic: topic, group: b.NewGroup(), committed: func() { committed <- struct{}{} }}
+		waiting[i] = &turn{bench: b, pool: pool, schema: schema, workers: b.partitions, topic: topic, group: b.NewGroup(), committed: func() { committed <- struct{}{} }}
 		if err := k.add(waiting[i], router); err != nil {
 			return err
 		}
@@ -51,7 +51,7 @@ func (b *bench) latency(ctx context.Context, chosen []kind, messages int, out io
 	for n := range warmUp + messages {
 		for i, t := range waiting {
 			began := time.Now()
-			if err := b.Produce(ctx, b.newOrder(t.topic, n, fmt.Sprintf("%s-%d", t.group, n))); err != nil {
+			if err := b.Produce(ctx, b.newOrder(t.topic, n%b.partitions, fmt.Sprintf("%s-%d", t.group, n))); err != nil {
 				return err
 			}
 			select {

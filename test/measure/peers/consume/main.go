@@ -29,9 +29,9 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	partitions := flags.Int("partitions", 12, "partitions of the topic, and so how many messages or batches are handled at once")
 	only := flags.String("only", "", "comma-separated: measure these alone, of "+strings.Join(names(kinds), ", "))
 	latencies := flags.Int("latencies", 200, "messages for the latency of an idle system; 0 leaves it out")
-	profile := flags.String("cpuprofile", "", "write a CPU profile of this process for each turn, to `FILE`.kind.round; go tool pprof joins those that it gets")
+	profile := flags.String("cpuprofile", "", "write a CPU profile of this process for each turn or stretch, to `FILE`.kind.number; go tool pprof joins those that it gets")
 	volatile := flags.Bool("volatile", false, "allow a Postgres without fsync; its ratios mean nothing")
-	door := flags.Bool("door", false, "measure typed handlers and endpoints instead: "+strings.Join(names(doorKinds), ", "))
+	door := flags.Bool("door", false, "measure typed handlers and endpoints instead: "+strings.Join(names(doorKinds()), ", "))
 	var asked wiring
 	flags.IntVar(&asked.lanes, "lanes", 0, "measure single, batch, queued and copy with so many lanes, too")
 	flags.BoolVar(&asked.deferred, "defer", false, "measure them with Defer, too, on top of -lanes")
@@ -43,7 +43,7 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	}
 	offered := kinds
 	if *door {
-		offered = doorKinds
+		offered = doorKinds()
 	}
 	chosen, err := choose(offered, *only)
 	if err != nil {
@@ -54,6 +54,9 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.Close(context.WithoutCancel(ctx))) }()
+	if *door {
+		return b.door(ctx, out, contestsOf(chosen), *messages, *rounds, *profile)
+	}
 	b.keyed = asked != wiring{}
 	results := lineUp(chosen, *messages, asked)
 	for _, r := range results {
@@ -65,11 +68,7 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 		for i := range results { // who is first changes
 			r := results[(i+round)%len(results)]
 			fmt.Fprintf(os.Stderr, "round %d of %d: %s …\n", round+1, *rounds, r.kind.name)
-			file := ""
-			if *profile != "" {
-				file = fmt.Sprintf("%s.%s.%d", *profile, r.kind.key, round+1)
-			}
-			one, err := b.turn(ctx, r, file)
+			one, err := b.turn(ctx, r, profileOf(*profile, r.kind, round+1))
 			if err != nil {
 				return fmt.Errorf("%s: %w", r.kind.name, err)
 			}
@@ -78,9 +77,6 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	}
 	if err := b.describe(ctx, out, *rounds); err != nil {
 		return err
-	}
-	if *door {
-		return reportDoor(out, results)
 	}
 	if err := report(out, results); err != nil {
 		return err
@@ -107,4 +103,12 @@ func choose(kinds []kind, list string) ([]kind, error) {
 		chosen = append(chosen, kinds[i])
 	}
 	return chosen, nil
+}
+
+// profileOf returns the file for a kind's profile with this number, or "" if none is asked for.
+func profileOf(prefix string, k kind, number int) string {
+	if prefix == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s.%s.%d", prefix, k.key, number)
 }

@@ -6,7 +6,6 @@ import (
 	"io"
 	"slices"
 	"text/tabwriter"
-	"time"
 
 	"github.com/oncebox/oncebox/test/measure/peers/internal/bed"
 )
@@ -29,7 +28,7 @@ func (b *bench) describe(ctx context.Context, out io.Writer, rounds int) error {
 	}
 	_, err = fmt.Fprintf(out, `%s
 Rows of about 300 bytes. Medians of %d turns, each with new tables and a new group; a ratio is within a round.
-CPU time is that of a message; 0 in Postgres when that is elsewhere.
+CPU time and allocations are those of a message; 0 in Postgres when that is elsewhere.
 
 `, servers, rounds)
 	return err
@@ -38,14 +37,19 @@ CPU time is that of a message; 0 in Postgres when that is elsewhere.
 // report prints the medians. The first kind is what the others are compared with.
 func report(out io.Writer, results []*result) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(table, "\tmessages\ta second\tover plain\tround trips\tCPU here\tin Postgres\tlost\tdoubled\t")
+	fmt.Fprintln(table, "\tmessages\ta second\tover the first\tin all rounds\tround trips\tCPU here\tin Postgres\tallocations\tlost\tdoubled\t")
 	for _, r := range results {
 		lost, doubled := r.books()
-		fmt.Fprintf(table, "%s\t%d\t%.0f\t%.2f\t%.2f\t%v\t%v\t%d\t%d\t\n", r.kind.name, r.messages,
-			bed.Median(r.turns, func(one figures) float64 { return one.rate }), r.over(results[0]),
-			bed.Median(r.turns, func(one figures) float64 { return one.trips }),
-			bed.Median(r.turns, func(one figures) time.Duration { return one.client }).Round(time.Microsecond),
-			bed.Median(r.turns, func(one figures) time.Duration { return one.database }).Round(time.Microsecond), lost, doubled)
+		each := func(of func(one figures) float64) float64 {
+			return bed.Median(r.turns, func(one figures) float64 { return of(one) / float64(one.messages) })
+		}
+		ratios := r.ratios(results[0])
+		fmt.Fprintf(table, "%s\t%d\t%.0f\t%.2f\t%.2f-%.2f\t%.2f\t%.0fµs\t%.0fµs\t%.0f\t%d\t%d\t\n", r.kind.name, r.messages,
+			bed.Median(r.turns, figures.rate), r.over(results[0]), slices.Min(ratios), slices.Max(ratios),
+			each(func(one figures) float64 { return float64(one.trips) }),
+			each(func(one figures) float64 { return float64(one.client.Microseconds()) }),
+			each(func(one figures) float64 { return float64(one.database.Microseconds()) }),
+			each(func(one figures) float64 { return float64(one.allocations) }), lost, doubled)
 	}
 	return table.Flush()
 }
@@ -77,11 +81,16 @@ func (r *result) books() (lost, doubled int) {
 	return lost, doubled
 }
 
-// over is the median of how many times as fast a kind was as another one in the same round.
-func (r *result) over(base *result) float64 {
+// ratios says how many times as fast a kind was as another one, in each round.
+func (r *result) ratios(base *result) []float64 {
 	ratios := make([]float64, len(r.turns))
 	for i, one := range r.turns {
-		ratios[i] = one.rate / base.turns[i].rate
+		ratios[i] = one.rate() / base.turns[i].rate()
 	}
-	return bed.Median(ratios, func(ratio float64) float64 { return ratio })
+	return ratios
+}
+
+// over is their median.
+func (r *result) over(base *result) float64 {
+	return bed.Median(r.ratios(base), func(ratio float64) float64 { return ratio })
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"hash/maphash"
 	"log/slog"
 	"strings"
 
@@ -28,9 +29,20 @@ func insertOrder(ctx context.Context, tx pgx.Tx, o order) error {
 	return err
 }
 
+// bookOrder also adds the order to one of 1,000 accounts, which other transactions update too.
+func bookOrder(ctx context.Context, tx pgx.Tx, o order) error {
+	err := insertOrder(ctx, tx, o)
+	if err == nil {
+		_, err = tx.Exec(ctx, `UPDATE account SET cents = cents + $2 WHERE id = $1`, maphash.String(accountSeed, o.ID)%1000, o.Cents)
+	}
+	return err
+}
+
+var accountSeed = maphash.MakeSeed()
+
 func copyOrders(ctx context.Context, tx pgx.Tx, all []order) error {
 	rows := pgx.CopyFromSlice(len(all), func(i int) ([]any, error) { return []any{all[i].ID, all[i].Cents, all[i].Note}, nil })
-	_, err := tx.CopyFrom(ctx, pgx.Identifier{schema, "invoice"}, []string{"order_id", "amount", "body"}, rows)
+	_, err := tx.CopyFrom(ctx, pgx.Identifier{"invoice"}, []string{"order_id", "amount", "body"}, rows)
 	return err
 }
 
@@ -38,12 +50,16 @@ func handleEach(s *oncebox.Service[pgx.Tx], topic string) {
 	oncebox.Handle(s, "billing", topic, insertOrder)
 }
 
+func bookEach(s *oncebox.Service[pgx.Tx], topic string) {
+	oncebox.Handle(s, "billing", topic, bookOrder)
+}
+
 func handleAll(s *oncebox.Service[pgx.Tx], topic string) {
 	oncebox.HandleAll(s, "billing", topic, copyOrders)
 }
 
 func (t *turn) service() *oncebox.Service[pgx.Tx] {
-	return oncebox.New(oncebox.Pool(t.pool, postgres.Config{Schema: schema}), oncebox.Config{
+	return oncebox.New(oncebox.Pool(t.pool, postgres.Config{Schema: t.schema}), oncebox.Config{
 		Broker:  kafka.Broker{Addresses: strings.Join(t.Brokers, ",")},
 		NoRelay: true, NoSweeper: true, NoMetrics: true, NoSignals: true, Logger: slog.New(slog.DiscardHandler),
 	})
@@ -81,21 +97,25 @@ func addDecoding(t *turn, router *message.Router) error {
 }
 
 // addUntyped adds the middleware that has the same key and fingerprint, around a handler that decodes for itself.
-func addUntyped(t *turn, router *message.Router) error {
-	sameOrder, err := consumer.JSONFingerprint(dedup.Schema{Action: "bill", Fields: []dedup.Field{{Name: "cents"}}})
-	if err != nil {
-		return err
-	}
-	t.key, t.fingerprint = consumer.JSONFields("order_id"), sameOrder
-	return addClaimed(100, func(msg *message.Message) error {
-		var o order
-		if err := json.Unmarshal(msg.Payload, &o); err != nil {
-			return err
-		}
-		tx, err := postgres.TxFrom(msg.Context())
+func addUntyped(batch int) func(*turn, *message.Router) error {
+	return func(t *turn, router *message.Router) error {
+		sameOrder, err := consumer.JSONFingerprint(dedup.Schema{Action: "bill", Fields: []dedup.Field{{Name: "cents"}}})
 		if err != nil {
 			return err
 		}
-		return insertOrder(msg.Context(), tx, o)
-	})(t, router)
+		t.key, t.fingerprint = consumer.JSONFields("order_id"), sameOrder
+		return addClaimed(batch, decodeAndInsert)(t, router)
+	}
+}
+
+func decodeAndInsert(msg *message.Message) error {
+	var o order
+	if err := json.Unmarshal(msg.Payload, &o); err != nil {
+		return err
+	}
+	tx, err := postgres.TxFrom(msg.Context())
+	if err != nil {
+		return err
+	}
+	return insertOrder(msg.Context(), tx, o)
 }

@@ -27,13 +27,13 @@ type Bed struct {
 	run   string // begins each name
 	names int
 
-	client         *kgo.Client
+	client, stager *kgo.Client // stager is nil until [Bed.Stage]
 	cluster        *kadm.Client
 	topics, groups []string
 
 	durable    bool
 	postmaster int
-	trips      roundtrips.Counter
+	near, far  roundtrips.Counter
 	schemas    map[string]bool
 }
 
@@ -45,6 +45,7 @@ func Open(ctx context.Context, command string, volatile bool) (_ *Bed, err error
 		return nil, fmt.Errorf("ONCEBOX_POSTGRES_DSN or ONCEBOX_KAFKA_BROKERS is not set; run `make bench/%s`, which starts both", command)
 	}
 	b := &Bed{Brokers: strings.Split(brokers, ","), run: fmt.Sprintf("oncebox_%s_%x", command, time.Now().UnixNano()), schemas: make(map[string]bool)}
+	b.far.Network = network
 	if b.Admin, err = pgxpool.New(ctx, dsn); err != nil {
 		return nil, errors.New("ONCEBOX_POSTGRES_DSN can't be parsed") // the error would show it
 	}
@@ -63,9 +64,7 @@ func Open(ctx context.Context, command string, volatile bool) (_ *Bed, err error
 	if b.postmaster, err = findPostmaster(ctx, b.Admin); err != nil {
 		return nil, err
 	}
-	// A topic that was just made may be unknown to its broker for a while.
-	b.client, err = kgo.NewClient(kgo.SeedBrokers(b.Brokers...), kgo.UnknownTopicRetries(-1), kgo.MetadataMinAge(100*time.Millisecond),
-		kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	b.client, err = b.newProducer()
 	if err != nil {
 		return nil, err
 	}
@@ -83,6 +82,9 @@ func (b *Bed) NewName() string {
 func (b *Bed) Close(ctx context.Context) error {
 	defer b.Admin.Close()
 	defer b.client.Close()
+	if b.stager != nil {
+		defer b.stager.Close()
+	}
 	_, topicsErr := b.cluster.DeleteTopics(ctx, b.topics...)
 	_, err := b.cluster.DeleteGroups(ctx, b.groups...)
 	for schema := range b.schemas {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/metrics"
 	"syscall"
 	"time"
 
@@ -19,17 +20,34 @@ type Moment struct {
 	Client, Database time.Duration
 	// Trips counts the round trips of all pools from [Bed.NewTables].
 	Trips int64
+	// Allocations counts the objects that this process has put on its heap.
+	Allocations uint64
 }
 
 // Now returns this moment.
 func (b *Bed) Now() Moment {
-	return Moment{At: time.Now(), Trips: b.trips.Count(), Client: clientCPU(), Database: databaseCPU(b.postmaster)}
+	now := b.momentWith(0)
+	now.Database = databaseCPU(b.postmaster)
+	return now
+}
+
+// Start is Now for the beginning of a short span. What it costs to read the CPU time of Postgres comes before the moment.
+func (b *Bed) Start() Moment { return b.momentWith(databaseCPU(b.postmaster)) }
+
+func (b *Bed) momentWith(database time.Duration) Moment {
+	return Moment{At: time.Now(), Trips: b.near.Count() + b.far.Count(), Allocations: allocations(), Client: clientCPU(), Database: database}
 }
 
 // ProcessCPU is how long another process has computed; 0 when it has ended, or this is not Linux.
 func ProcessCPU(id int) time.Duration {
 	one, _ := readProcess(fmt.Sprintf("/proc/%d/stat", id))
 	return one.own
+}
+
+func allocations() uint64 {
+	samples := []metrics.Sample{{Name: "/gc/heap/allocs:objects"}, {Name: "/gc/heap/tiny/allocs:objects"}}
+	metrics.Read(samples)
+	return samples[0].Value.Uint64() + samples[1].Value.Uint64()
 }
 
 // clientCPU is how long this process has computed.

@@ -3,6 +3,7 @@ package bed
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/IBM/sarama"
 	wkafka "github.com/ThreeDotsLabs/watermill-kafka/v3/pkg/kafka"
@@ -35,6 +36,29 @@ func (b *Bed) Produce(ctx context.Context, records ...*kgo.Record) error {
 	return nil
 }
 
+// newProducer waits for a topic that was just made, which may be unknown to its broker for a while.
+func (b *Bed) newProducer(more ...kgo.Opt) (*kgo.Client, error) {
+	return kgo.NewClient(append(more, kgo.SeedBrokers(b.Brokers...), kgo.UnknownTopicRetries(-1), kgo.MetadataMinAge(100*time.Millisecond),
+		kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+}
+
+// Stage produces records in a transaction. Consumers get them all at once when release is called, which must come before the
+// next Stage. So the cost of producing them is not measured.
+func (b *Bed) Stage(ctx context.Context, records []*kgo.Record) (release func() error, err error) {
+	if b.stager == nil {
+		if b.stager, err = b.newProducer(kgo.TransactionalID(b.NewName())); err != nil {
+			return nil, err
+		}
+	}
+	if err = b.stager.BeginTransaction(); err == nil {
+		err = b.stager.ProduceSync(ctx, records...).FirstErr()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("produce: %w", err)
+	}
+	return func() error { return b.stager.EndTransaction(ctx, kgo.TryCommit) }, nil
+}
+
 // fillStep is how many records are in memory while a topic is filled.
 const fillStep = 200_000
 
@@ -56,7 +80,7 @@ func (b *Bed) Fill(ctx context.Context, count int, record func(n int) *kgo.Recor
 // buffer, if that is above sarama's default.
 func (b *Bed) WatermillSubscriber(group string, buffer int) (message.Subscriber, error) {
 	client := wkafka.DefaultSaramaSubscriberConfig()
-	client.Consumer.Offsets.Initial = sarama.OffsetOldest
+	client.Consumer.Offsets.Initial, client.Consumer.IsolationLevel = sarama.OffsetOldest, sarama.ReadCommitted
 	client.ChannelBufferSize = max(client.ChannelBufferSize, buffer)
 	return wkafka.NewSubscriber(wkafka.SubscriberConfig{
 		Brokers: b.Brokers, Unmarshaler: wkafka.DefaultMarshaler{}, OverwriteSaramaConfig: client, ConsumerGroup: group,

@@ -3,6 +3,7 @@ package bed
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -11,7 +12,7 @@ import (
 
 // Tables says what a consumer needs in the database.
 type Tables struct {
-	// Schema gets oncebox's tables; one of that name is dropped first. It needs no quotes. Required.
+	// Schema gets oncebox's tables; one of that name is dropped first. It is the search path, and needs no quotes. Required.
 	Schema string
 	// Create makes the handler's tables. Required.
 	Create string
@@ -19,7 +20,12 @@ type Tables struct {
 	Connections int
 	// Lazy opens connections when they are needed. By default all are open from the start.
 	Lazy bool
+	// Far delays each round trip of the pool, as a network does.
+	Far bool
 }
+
+// network is what Far adds to a round trip, at least.
+const network = time.Millisecond
 
 // NewTables makes empty tables, and returns a pool whose round trips are counted. The caller closes it.
 func (b *Bed) NewTables(ctx context.Context, tables Tables) (*pgxpool.Pool, error) {
@@ -29,7 +35,12 @@ func (b *Bed) NewTables(ctx context.Context, tables Tables) (*pgxpool.Pool, erro
 		config.MinConns = 1
 	}
 	config.ConnConfig.RuntimeParams["idle_in_transaction_session_timeout"] = "45s" // as docs/performance.md advises
-	config.ConnConfig.DialFunc = b.trips.Dial(config.ConnConfig.DialFunc)
+	config.ConnConfig.RuntimeParams["search_path"] = tables.Schema
+	trips := &b.near
+	if tables.Far {
+		trips = &b.far
+	}
+	config.ConnConfig.DialFunc = trips.Dial(config.ConnConfig.DialFunc)
 	pool, err := pgxpool.NewWithConfig(ctx, config)
 	if err != nil {
 		return nil, err
