@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"hash"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -103,14 +102,27 @@ func (s Schema) Fingerprint(values map[string]Value) (Fingerprint, error) {
 	if err := s.Validate(); err != nil {
 		return Fingerprint{}, err
 	}
-	into := encoder{sum: s.newHash(), buffer: make([]byte, 0, 256)}
+	into, _ := encoders.Get().(*encoder)
+	defer encoders.Put(into)
+	if into.sum.Reset(); len(s.Pepper) > 0 {
+		into = &encoder{sum: hmac.New(sha256.New, s.Pepper), buffer: into.buffer}
+	}
+	into.buffer = into.buffer[:0]
 	into.part("oncebox fp1")
 	into.part(s.Action)
-	fields := slices.SortedFunc(slices.Values(s.Fields), func(a, b Field) int { return strings.Compare(a.Name, b.Name) })
-	known := make(map[string]bool, len(fields))
-	for _, field := range fields {
-		known[field.Name] = true
-		value, err := field.normalize(values[field.Name])
+	var room [8]int
+	order, found := room[:0], 0
+	for i := range s.Fields {
+		order = append(order, i)
+	}
+	slices.SortFunc(order, func(a, b int) int { return strings.Compare(s.Fields[a].Name, s.Fields[b].Name) })
+	for _, i := range order {
+		field := &s.Fields[i]
+		given, has := values[field.Name]
+		if has {
+			found++
+		}
+		value, err := field.normalize(given)
 		if err != nil {
 			return Fingerprint{}, fmt.Errorf("fingerprint: field %q: %w", field.Name, err)
 		}
@@ -120,20 +132,21 @@ func (s Schema) Fingerprint(values map[string]Value) (Fingerprint, error) {
 		into.part(field.Name)
 		into.sized(value)
 	}
-	for name := range values {
-		if !known[name] {
-			return Fingerprint{}, fmt.Errorf("fingerprint: value %q is no field of the schema", name)
-		}
+	if found < len(values) {
+		return Fingerprint{}, fmt.Errorf("fingerprint: value %q is no field of the schema", s.stranger(values))
 	}
 	into.flush()
-	return Fingerprint{version: fp1, sum: [sha256.Size]byte(into.sum.Sum(nil))}, nil
+	return Fingerprint{version: fp1, sum: [sha256.Size]byte(into.sum.Sum(into.buffer))}, nil
 }
 
-func (s Schema) newHash() hash.Hash {
-	if len(s.Pepper) > 0 {
-		return hmac.New(sha256.New, s.Pepper)
+// stranger returns a name of values that no field has.
+func (s Schema) stranger(values map[string]Value) string {
+	for name := range values {
+		if !slices.ContainsFunc(s.Fields, func(field Field) bool { return field.Name == name }) {
+			return name
+		}
 	}
-	return sha256.New()
+	return ""
 }
 
 // normalize applies the field's options.

@@ -2,9 +2,11 @@ package dedup
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"hash"
 	"slices"
 	"strings"
+	"sync"
 	"unicode/utf8"
 )
 
@@ -76,6 +78,9 @@ type encoder struct {
 	sum    hash.Hash
 	buffer []byte
 }
+
+// encoders have SHA-256. A fingerprint is made several times for each message.
+var encoders = sync.Pool{New: func() any { return &encoder{sum: sha256.New(), buffer: make([]byte, 0, 256)} }}
 
 // flushBytes is how much the buffer collects before it is hashed.
 const flushBytes = 4 << 10

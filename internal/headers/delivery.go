@@ -84,8 +84,10 @@ var orderingKeys = []string{"kafka_key", "Oncebox-Ordering-Key", "oncebox_orderi
 // OrderingKey returns the ordering key that a message with this metadata was sent with, or "".
 func OrderingKey(from map[string]string) string {
 	for _, name := range orderingKeys {
-		if _, binary, is := BinaryIn(from, name+Base64); is {
-			return binary
+		if from[name+Base64] != "" {
+			if _, binary, is := BinaryIn(from, name+Base64); is {
+				return binary
+			}
 		}
 		if from[name] != "" {
 			return from[name]

@@ -52,19 +52,16 @@ func (k *Type) unwrap(sent []byte) (content []byte, described bool, err error) {
 
 var errKeyOutside = errors.New("payload is an envelope, whose content is not read, since the envelope fills a tagged field")
 
-// fit is [payload.Plan.Fit] under the rules by which the type is read.
-func (k *Type) fit(document []byte) (fitted []byte, absent []*payload.Field, err error) {
-	if k.tolerate == nil {
-		if fitted, absent, err = k.plan.Fit(document); err != nil && json.Valid(payload.Trim(document)) {
-			err = fmt.Errorf("%w%s", err, ifLenient)
-		}
-		return fitted, absent, err
+// fit is [payload.Plan.Read] under the rules by which the type is read.
+func (k *Type) fit(document []byte) (payload.Reading, error) {
+	read, err := k.plan.Read(document, k.tolerate != nil)
+	if read.Doubt != nil {
+		k.tolerate(read.Doubt)
 	}
-	fitted, absent, doubt, err := k.plan.FitLeniently(document)
-	if doubt != nil {
-		k.tolerate(doubt)
+	if err != nil && k.tolerate == nil && json.Valid(payload.Trim(document)) {
+		err = fmt.Errorf("%w%s", err, ifLenient)
 	}
-	return fitted, absent, err
+	return read, err
 }
 
 // opens reports whether the type's own method looks into an envelope, by trying it without the content.
@@ -80,13 +77,13 @@ func (k *Type) opens(sent []byte) bool {
 
 // decodeJSON has errors of its own, because those of the decoder may quote the payload.
 func (k *Type) decodeJSON(document []byte) (value reflect.Value, absent []*payload.Field, err error) {
-	fitted, absent, err := k.fit(document)
+	read, err := k.fit(document)
 	if err != nil {
 		return value, nil, err
 	}
 	value = reflect.New(k.of)
-	if err = json.Unmarshal(fitted, value.Interface()); err == nil {
-		return value, absent, nil
+	if err = k.plan.Unmarshal(read, value); err == nil {
+		return value, read.Absent, nil
 	}
 	if k.tolerate != nil {
 		if plain, is := k.decodePlainly(document); is {
@@ -124,10 +121,11 @@ func (k *Type) salvage(sent []byte) reflect.Value {
 func (k *Type) decodeProtobuf(content []byte) (value reflect.Value, err error) {
 	unmarshal := proto.Unmarshal
 	if text := payload.Trim(content); bytes.HasPrefix(text, []byte("{")) && json.Valid(text) {
-		if content, _, err = k.fit(text); err != nil {
+		read, err := k.fit(text)
+		if err != nil {
 			return value, err
 		}
-		unmarshal = protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal
+		content, unmarshal = read.Fitted, protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal
 	}
 	if value = reflect.New(k.of); unmarshal(content, As[proto.Message](value)) != nil { // the error may quote the payload
 		return value, fmt.Errorf("payload of %d bytes is not a %v in protobuf; for a schema registry's prefix, Describe the type with a Decode", len(content), k.of)

@@ -109,7 +109,12 @@ type typedMessage struct {
 
 // read looks up the type of a message, unless its delivery has done that already.
 func (d *Dispatcher) read(msg *message.Message) *typedMessage {
-	m := &typedMessage{Dispatcher: d, msg: msg, sent: feedback.Envelope{ID: msg.UUID, Metadata: msg.Metadata, Payload: msg.Payload}}
+	return (&typedMessage{Dispatcher: d, msg: msg}).lookUp() // read is inlined, so most callers need no allocation
+}
+
+func (m *typedMessage) lookUp() *typedMessage {
+	d, msg := m.Dispatcher, m.msg
+	m.sent = feedback.Envelope{ID: msg.UUID, Metadata: msg.Metadata, Payload: msg.Payload}
 	var known *route
 	var kept *decoded.Message
 	if slot := decoded.SlotOf(msg.Context()); slot != nil {

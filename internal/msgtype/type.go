@@ -283,7 +283,8 @@ func (k *Type) fingerprint(consumer string, value reflect.Value) (dedup.Fingerpr
 	if len(k.same) == 0 {
 		return dedup.Fingerprint{}, nil
 	}
-	schema := dedup.Schema{Action: consumer, Fields: make([]dedup.Field, len(k.same))}
+	var room [8]dedup.Field
+	schema := dedup.Schema{Action: consumer, Fields: slices.Grow(room[:0], len(k.same))[:len(k.same)]}
 	values := make(map[string]dedup.Value, len(k.same))
 	for i, one := range k.same {
 		part, err := one.of(value)

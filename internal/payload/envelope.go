@@ -51,10 +51,13 @@ type envelope struct {
 
 // envelopeOf returns nil if a document is none.
 func envelopeOf(document []byte) *envelope {
-	if !slices.ContainsFunc(formats, func(f *format) bool { return bytes.Contains(document, []byte(f.mark)) }) {
+	if !mayBeEnvelope(document) {
 		return nil
 	}
 	root, _ := jsontree.Parse(Trim(document)) // what is no JSON has no members
+	if !hasMark(root) {
+		return nil
+	}
 	members := root.ByName()
 	for _, f := range formats {
 		if members[f.mark].Exists() && f.fits(members) {
@@ -62,6 +65,35 @@ func envelopeOf(document []byte) *envelope {
 		}
 	}
 	return nil
+}
+
+// mayBeEnvelope rules most documents out without parsing them. A mark that is a part of a longer word, as in "schema_version",
+// counts only beside an escape, which could spell another.
+func mayBeEnvelope(document []byte) bool {
+	found := false
+	for _, f := range formats {
+		for rest := document; ; found = true {
+			at := bytes.Index(rest, []byte(f.mark))
+			if at < 0 {
+				break
+			}
+			if rest = rest[at+len(f.mark):]; len(rest) > 0 && rest[0] == '"' {
+				return true
+			}
+		}
+	}
+	return found && bytes.Contains(document, []byte(`\u`))
+}
+
+// hasMark reports whether an object has the mark of a format. The usual "schema": "name" is none.
+func hasMark(object jsontree.Node) bool {
+	for name, value := range object.Members() {
+		if text := name.ExactText(); slices.ContainsFunc(formats, func(f *format) bool { return f.mark == string(text) }) &&
+			(string(text) != "schema" || !value.IsString()) {
+			return true
+		}
+	}
+	return false
 }
 
 // open returns the message. JSON may stand in a string, and anything in base64.

@@ -22,23 +22,30 @@ func Trim(document []byte) []byte {
 // Fit returns a document in which each field has at most one member, under its exact name. That is the given one if it
 // needs no change. absent are the tagged fields that it lacks; an optional one only if it has never come. Time is linear in its size.
 func (p *Plan) Fit(document []byte) (fitted []byte, absent []*Field, err error) {
-	return p.fit(document, new(fitting))
+	read, err := p.Read(document, false)
+	return read.Fitted, read.Absent, err
 }
 
-// FitLeniently is like Fit, but refuses only what is no JSON, and changes nothing that encoding/json would read. It still fills
-// the fields that would be left at zero. doubt is the error of Fit, or says that Fit would choose another member.
-func (p *Plan) FitLeniently(document []byte) (fitted []byte, absent []*Field, doubt, err error) {
-	f := &fitting{lenient: true}
-	fitted, absent, err = p.fit(document, f)
-	return fitted, absent, f.doubt, err
+// Reading is a document that fits a plan.
+type Reading struct {
+	// Fitted and Absent are as from [Plan.Fit].
+	Fitted []byte
+	Absent []*Field
+	// Doubt is only set if it is read leniently. It is the error of Fit, or says that Fit would choose another member.
+	Doubt error
+
+	index jsontree.Node // of Fitted; absent if that was changed
 }
 
-func (p *Plan) fit(document []byte, f *fitting) (fitted []byte, absent []*Field, err error) {
+// Read is Fit, and keeps its index of the document for [Plan.Unmarshal]. If it is lenient, it refuses only what is no JSON, and changes
+// nothing that encoding/json would read. It still fills the fields that would be left at zero.
+func (p *Plan) Read(document []byte, lenient bool) (Reading, error) {
 	document = bytes.TrimPrefix(document, byteOrderMark)
 	root, err := jsontree.Parse(document)
 	if err != nil {
-		return nil, nil, fmt.Errorf("payload of %d bytes is not JSON in UTF-8: %w", len(document), err)
+		return Reading{}, fmt.Errorf("payload of %d bytes is not JSON in UTF-8: %w", len(document), err)
 	}
+	f := fitting{lenient: lenient}
 	f.value(p, root)
 	switch slices.Reverse(f.path); {
 	case f.doubt == nil:
@@ -48,12 +55,15 @@ func (p *Plan) fit(document []byte, f *fitting) (fitted []byte, absent []*Field,
 		f.doubt = fmt.Errorf("JSON field %q: %w", strings.Join(f.path, "."), f.doubt)
 	}
 	if f.doubt != nil && !f.lenient {
-		return nil, nil, f.doubt
+		return Reading{}, f.doubt
 	}
-	return f.apply(document), f.absent, nil
+	if len(f.edits) > 0 {
+		root = jsontree.Node{}
+	}
+	return Reading{f.apply(document), f.absent, f.doubt, root}, nil
 }
 
-// fitting is one call of Fit.
+// fitting is one call of Read.
 type fitting struct {
 	lenient bool
 	edits   []edit

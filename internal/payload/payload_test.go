@@ -103,7 +103,8 @@ func FuzzFitLeniently(f *testing.F) {
 		if json.Unmarshal([]byte(document), &plain) != nil {
 			return
 		}
-		fitted, _, _, err := planOf[order]("id", "total_cents").FitLeniently([]byte(document))
+		read, err := planOf[order]("id", "total_cents").Read([]byte(document), true)
+		fitted := read.Fitted
 		require.NoError(t, err)
 		if json.Unmarshal(fitted, &got) != nil { // a service then takes the plain value
 			return

@@ -29,10 +29,12 @@ type Plan struct {
 	compared bool
 	// encoded is set for a whole type, if one of those values has a method that encodes it. time.Time does not count.
 	encoded bool
-	items   *Plan // of a list or a map
-	fields  []*Field
-	exact   map[string]int // indexes of fields
-	loose   map[string]int // the same by [spelled]; -1 if several fields are spelled alike
+	// fill is set for a whole type, unless only encoding/json can decode it.
+	fill   filler
+	items  *Plan // of a list or a map
+	fields []*Field
+	exact  map[string]int // indexes of fields
+	loose  map[string]int // the same by [spelled]; -1 if several fields are spelled alike
 }
 
 // Field is a field of a struct.
@@ -83,7 +85,7 @@ const longPatience = 100
 func PlanOf(t reflect.Type, tagged []string) *Plan {
 	p := &planner{tagged: tagged, made: make(map[planned]*Plan)}
 	whole := p.plan(t, "", false)
-	whole.encoded = p.encoded
+	whole.encoded, whole.fill = p.encoded, make(fillers).of(t)
 	return whole
 }
 
@@ -222,7 +224,8 @@ type member struct {
 	name, options string
 	former        []string
 	of            reflect.Type
-	rank          int // of those with one name, the lowest counts
+	rank          int   // of those with one name, the lowest counts
+	index         []int // as for [reflect.Value.FieldByIndex]
 }
 
 // membersOf returns the members of a struct, with those of embedded ones by the rules of [json.Marshal].
@@ -248,9 +251,12 @@ func candidatesOf(t reflect.Type, above []reflect.Type) (all []member) {
 		switch embeds := field.Anonymous && indirect(field.Type).Kind() == reflect.Struct; {
 		case field.Tag.Get("json") == "-":
 		case embeds && name == "":
-			all = append(all, candidatesOf(indirect(field.Type), append(above, t))...)
+			for _, one := range candidatesOf(indirect(field.Type), append(above, t)) {
+				one.index = slices.Concat(field.Index, one.index)
+				all = append(all, one)
+			}
 		case embeds, field.IsExported():
-			one := member{cmp.Or(name, field.Name), options, tags.Former(field), field.Type, 2 * len(above)}
+			one := member{cmp.Or(name, field.Name), options, tags.Former(field), field.Type, 2 * len(above), field.Index}
 			if name == "" {
 				one.rank++
 			}

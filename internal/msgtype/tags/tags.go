@@ -281,7 +281,8 @@ func (f Field) In(message reflect.Value) reflect.Value {
 // Join returns the text of the fields of a key or an ordering key. A field that is missing decodes to zero, so zero is
 // an error, except for a number or boolean behind a pointer, or with allowZero. The error never has a value.
 func Join(fields []Field, message reflect.Value, allowZero bool) (string, error) {
-	parts := make([]string, len(fields))
+	var room [4]string
+	parts := slices.Grow(room[:0], len(fields))[:len(fields)]
 	for i, field := range fields {
 		value := field.In(message)
 		pointed := value.Kind() == reflect.Pointer
@@ -326,6 +327,9 @@ func VersionOf(field Field, message reflect.Value) (int64, error) {
 
 // textOf writes a UUID as JSON has it, so that a key stays when its field changes from a string to a UUID.
 func textOf(value reflect.Value) string {
+	if value.Kind() == reflect.String {
+		return value.String()
+	}
 	if id, is := value.Interface().(encoding.TextMarshaler); is && value.Kind() == reflect.Array {
 		if text, err := id.MarshalText(); err == nil {
 			return string(text)

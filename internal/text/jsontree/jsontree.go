@@ -3,7 +3,6 @@
 package jsontree
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -23,7 +22,8 @@ type Node struct {
 
 type tree struct {
 	document []byte
-	spans    []span // in the order of the document
+	spans    []span   // in the order of the document
+	few      [14]span // is room for those of a small one
 }
 
 // span is where a node is written. next is the index of the first span that is not within it.
@@ -34,10 +34,13 @@ func Parse(document []byte) (Node, error) {
 	if len(document) >= math.MaxInt32 {
 		return Node{}, fmt.Errorf("%d bytes, more than 2 GiB", len(document))
 	}
-	if !json.Valid(document) {
+	made := &tree{document: document}
+	s := scanner{document: document, spans: made.few[:0]}
+	if !s.whole() {
 		return Node{}, faultOf(document)
 	}
-	return Node{tree: &tree{document, spansOf(document)}}, nil
+	made.spans = s.spans
+	return Node{tree: made}, nil
 }
 
 // faultOf says why a document is invalid. The decoder's own error quotes the input.
@@ -52,47 +55,6 @@ func faultOf(document []byte) error {
 		return errors.New("something follows the document")
 	}
 	return fmt.Errorf("malformed at byte %d", broken.Offset)
-}
-
-// spansOf indexes a valid document.
-func spansOf(document []byte) []span {
-	most := 1
-	for _, before := range []string{",", ":", "[", "{"} {
-		most += bytes.Count(document, []byte(before))
-	}
-	spans := make([]span, 0, most)
-	open := int32(-1) // the innermost open span. Until it is closed, its next is the one around it.
-	for at := int32(0); int(at) < len(document); {
-		start, index := at, int32(len(spans)) //nolint:gosec // there are fewer spans than bytes
-		switch at++; document[start] {
-		case ' ', '\t', '\r', '\n', ',', ':':
-		case '{', '[':
-			spans, open = append(spans, span{start: start, next: open}), index
-		case '}', ']':
-			closed := &spans[open]
-			open, closed.end, closed.next = closed.next, at, index
-		default:
-			at = endOfScalar(document, start)
-			spans = append(spans, span{start, at, index + 1})
-		}
-	}
-	return spans
-}
-
-func endOfScalar(document []byte, start int32) int32 {
-	at := start + 1
-	if document[start] != '"' {
-		for int(at) < len(document) && document[at] > ' ' && document[at] != ',' && document[at] != ']' && document[at] != '}' {
-			at++
-		}
-		return at
-	}
-	for ; document[at] != '"'; at++ {
-		if document[at] == '\\' {
-			at++
-		}
-	}
-	return at + 1
 }
 
 // Exists reports whether the node is not absent.

@@ -42,6 +42,7 @@ func decoded(t *testing.T, n jsontree.Node) any {
 func FuzzParse(f *testing.F) {
 	for _, seed := range []string{
 		` {"a" : [1 , -2.5e-3,null,true,"x,]\\"], "b":{}, "a":[[],{"\"":0}]} `, `"\ud83d\ude00\ud83d\u00e9\n\/<"`, "\"\xed\xa0\x80\xc3\"", `0`, `[1,]`, ``,
+		`{"a":1,}`, `{"a"}`, `{1:2}`, `[1 2]`, `[}`, `{]`, `[[]`, `[]]`, `01`, `-`, `1.`, `1e`, `- 1`, `1e+5`, `tru`, `nulll`, "0\x00", "\"\n\"", `"\x"`, `"\u12"`, `"\u12g4"`, `"\`,
 	} {
 		f.Add([]byte(seed))
 	}

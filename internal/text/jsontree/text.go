@@ -14,7 +14,7 @@ func (n Node) Text() string {
 	if !n.IsString() {
 		return ""
 	}
-	if exact := n.ExactText(); utf8.Valid(exact) && utf8.Valid(n.Raw()) {
+	if exact := n.ExactText(); utf8.Valid(exact) && (len(exact)+2 == len(n.Raw()) || utf8.Valid(n.Raw())) {
 		return string(exact)
 	}
 	var replaced string
