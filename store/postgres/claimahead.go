@@ -28,7 +28,7 @@ func (u *unit) CommitAndBegin(ctx context.Context, claim store.Claim) (store.Uni
 		return nil, err
 	}
 	next := u.next.unit
-	if conn := u.conn.Conn(); !u.next.taken || next.turn.Stale || conn.IsClosed() || conn.PgConn().TxStatus() != 'T' {
+	if conn := u.conn.Conn(); !u.next.taken || conn.IsClosed() || conn.PgConn().TxStatus() != 'T' {
 		_ = next.Rollback(ctx) // the next Begin finds the cause
 		return nil, nil
 	}
@@ -56,10 +56,11 @@ func (u *unit) goOn(claim store.Claim) *claimAhead {
 	next := &unit{conn: u.conn, end: u.end, store: s, strayWrites: strayWrites{use: &consumer.Use}, patience: claim.IdleTimeout}
 	next.begin(u.inner, claim.ID)
 	ahead, insert := &claimAhead{unit: next}, s.oneStep(claim, consumer.ID, session).inserts[0]
-	if consumer.Streak.Long() && !flow.Asks(claim) {
-		ahead.claim = db.Call{SQL: forAllNew(insert.sql), Args: insert.args}
+	ahead.claim = flow.InTurn(&s.flowPart, claim, insert.sql, insert.args)
+	if consumer.Streak.Long() {
+		ahead.claim.SQL = forAllNew(ahead.claim.SQL)
 	} else {
-		ahead.claim = flow.ClaimCall(&s.flowPart, claim, insert.sql, insert.args, &ahead.taken, &next.turn)
+		ahead.claim.Each = db.NoteRow(&ahead.taken)
 	}
 	return ahead
 }

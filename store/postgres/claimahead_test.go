@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -83,6 +84,43 @@ func TestCommitAndBegin_KnowsADuplicateAfterManyNewClaims(t *testing.T) {
 				require.NoError(t, err)
 				require.Nil(t, unit)
 				require.Equal(t, name == "committed" || claim != claims[2], held.Record.Status == dedup.Completed)
+			}
+		})
+	}
+}
+
+// The claim that goes with a COMMIT does not ask why it is not its turn.
+func TestCommitAndBegin_LeavesAClaimThatIsBehindOrWasDropped(t *testing.T) {
+	t.Parallel()
+	for name, earlier := range map[string]int{"at first": 0, "after many new claims": 2000} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx, db := t.Context(), setup(t)
+			st, other := connect(t, db, func(config *pgxpool.Config) { config.MaxConns = 4 }), open(t, db)
+			claims := claimsOf(t, 6+earlier)
+			for some := range slices.Chunk(claims[6:], 250) {
+				require.NoError(t, beginAll(t, st, some).Commit(ctx))
+			}
+			free, behind, dropped := claims[0], claims[1], claims[2]
+			free.Lane[0], behind.Lane[0], dropped.Lane[0] = 1, 2, 3
+			for _, claim := range []store.Claim{{ID: dedup.ClaimID{9}, Lane: behind.Lane}, dropped} {
+				_, err := other.Defer(ctx, store.Deferred{ID: claim.Lane, Lane: claim.Lane, Consumer: billing, ClaimID: claim.ID, Topic: "orders"}, time.Hour)
+				require.NoError(t, err)
+			}
+			_, err := other.Erase(ctx, store.ErasureOrder{Place: "inbox_deferred", Key: []string{dedup.ClaimID(dropped.Lane).String()}, Who: "operator", Why: "a test"})
+			require.NoError(t, err)
+
+			for i, one := range []struct {
+				claim store.Claim
+				turn  store.Turn
+			}{{free, store.Turn{}}, {behind, store.Turn{Behind: true}}, {dropped, store.Turn{Stale: true}}} {
+				next, err := begin(t, st, claims[3+i]).(store.Onward).CommitAndBegin(ctx, one.claim)
+				require.NoError(t, err)
+				if require.Equal(t, one.turn == store.Turn{}, next != nil); next == nil {
+					next = begin(t, st, one.claim)
+				}
+				require.Equal(t, one.turn, next.(store.Turns).Turn(0))
+				require.NoError(t, next.Rollback(ctx))
 			}
 		})
 	}

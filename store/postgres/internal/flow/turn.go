@@ -53,7 +53,8 @@ FROM claimed`
 // around identifies a statement that was built around another.
 type around struct{ outer, inner string }
 
-// wrap builds a statement around another one that has so many parameters.
+// wrap builds a statement around another one that has so many parameters. If outer ends in $conflict, the other's ON CONFLICT
+// clause moves there.
 func (s *Store) wrap(outer, inner string, parameters int, names ...string) string {
 	ready, known := s.texts.Load(around{outer, inner})
 	if !known {
@@ -62,7 +63,12 @@ func (s *Store) wrap(outer, inner string, parameters int, names ...string) strin
 			text = strings.ReplaceAll(text, name, "$"+strconv.Itoa(parameters+1+i))
 		}
 		before, after, _ := strings.Cut(text, "$claim")
-		ready, _ = s.texts.LoadOrStore(around{outer, inner}, s.db.In(before)+inner+s.db.In(after))
+		after, moves := strings.CutSuffix(after, "$conflict")
+		end := len(inner)
+		if moves {
+			end = strings.LastIndex(inner, "ON CONFLICT")
+		}
+		ready, _ = s.texts.LoadOrStore(around{outer, inner}, s.db.In(before)+inner[:end]+s.db.In(after)+inner[end:])
 	}
 	sql, _ := ready.(string)
 	return sql
@@ -85,6 +91,21 @@ func ClaimCall(s *Store, claim store.Claim, insert string, args []any, taken *bo
 		SQL:  s.wrap(claimVersion, insert, len(args), "$id", "$lane", "$entity", "$version"),
 		Args: append(slices.Clip(args), db.UUIDOf(claim.ID), orNull(claim.Lane), db.UUIDOf(claim.Entity), claim.Version), Each: each,
 	}
+}
+
+// ifItsTurn adds to the conditions of an insert.
+const ifItsTurn = `$claim
+  AND NOT ` + db.InUse + `$lane` + db.InUseEnd + `
+  AND NOT ` + inTrail + `ARRAY[$id::uuid]` + inTrailEnd + `
+$conflict`
+
+// InTurn returns the call of an insert that takes the claim only if it is certainly its turn, and does not say why not. That costs
+// the server less than [ClaimCall]. The claim must have no entity, and the insert must have a WHERE clause before its ON CONFLICT.
+func InTurn(s *Store, claim store.Claim, insert string, args []any) db.Call {
+	if !Asks(claim) {
+		return db.Call{SQL: insert, Args: args}
+	}
+	return db.Call{SQL: s.wrap(ifItsTurn, insert, len(args), "$id", "$lane"), Args: append(slices.Clip(args), db.UUIDOf(claim.ID), db.UUIDOf(claim.Lane))}
 }
 
 var wasDropped = `SELECT ` + strings.ReplaceAll(db.WasDropped, "$id", "$1")
