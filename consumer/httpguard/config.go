@@ -106,6 +106,8 @@ type Config struct {
 	Answers consumer.AnswerConfig
 	// NewKeys is how many new keys a scope may use per minute. It does not apply to [Everyone]. Defaults to 100. A
 	// negative value means no limit.
+	//
+	// Concurrent requests can exceed it. So can a transactional endpoint on Postgres, by less than a tenth for each further process.
 	NewKeys int
 	// WithholdKeys stores digests of scopes and keys instead of their text.
 	WithholdKeys bool

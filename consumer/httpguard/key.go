@@ -76,6 +76,7 @@ func readKey(sent string) (id string, readable bool) {
 		sent = item[1]
 	}
 	var text strings.Builder
+	text.Grow(len(sent))
 	for i := 0; i < len(sent); i++ {
 		switch c := sent[i]; {
 		case c < ' ' || c > '~', c == '"', !quoted && (c == ' ' || c == ','):

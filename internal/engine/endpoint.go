@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/internal/unavailable"
@@ -29,8 +30,9 @@ import (
 // Endpoint runs requests in the transaction of their record. It is safe for concurrent use.
 type Endpoint struct {
 	*Leased
-	answering store.Answering
-	waits     EndpointConfig
+	answering     store.Answering
+	waits         EndpointConfig
+	storeDeadline *deadline.Shared
 	// running has the *flight of each claim that this process is working on.
 	running sync.Map
 	sized   sync.Once // see warnOfNoLimit
@@ -52,7 +54,7 @@ func NewEndpoint(l *Leased, config EndpointConfig) (*Endpoint, error) {
 	if !ok {
 		return nil, errNoAnswering
 	}
-	l.endpoint = &Endpoint{Leased: l, answering: answering, waits: config}
+	l.endpoint = &Endpoint{Leased: l, answering: answering, waits: config, storeDeadline: deadline.New(config.StoreTimeout, nil)}
 	l.reports.settings.Path, l.reports.settings.Lease, l.reports.settings.Recovery = "transactional", 0, ""
 	l.Core.config.Isolation = config.Isolation
 	return l.endpoint, errors.Join(CheckHandlerTimeout(l.store, l.config.HandlerTimeout), CheckIsolation(l.store, config.Isolation))
@@ -210,8 +212,7 @@ func (n *Endpoint) attempt(ctx context.Context, x *exchange) (*store.HeldRecord,
 
 // take returns a unit that holds the key, with the record that it replaces, if any. Without a unit, it sets the verdict.
 func (n *Endpoint) take(ctx context.Context, x *exchange) (unit store.RecordUnit, held *store.HeldRecord, err error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), n.waits.StoreTimeout)
-	defer cancel()
+	ctx = n.storeDeadline.Within(ctx)
 	defer func() { n.noteStore(ctx, err) }()
 	claim := n.recordClaim(x.leasedDelivery)
 	if x.refusal != nil { // no handler runs
@@ -335,8 +336,7 @@ func (n *Endpoint) whyUnknown(ctx context.Context, e *leasedDelivery) error {
 	if n.config.OwnerBound {
 		return ErrUnknownKey
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), n.waits.StoreTimeout)
-	defer cancel()
+	ctx = n.storeDeadline.Within(ctx)
 	claim := n.recordClaim(e)
 	claim.NewKeys, claim.Isolation, claim.Looks = 0, sql.LevelDefault, true
 	unit, held, err := n.answering.BeginRecord(ctx, claim, nil)

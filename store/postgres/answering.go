@@ -156,11 +156,9 @@ func (u *recordUnit) Settle(ctx context.Context, ending store.Ending) error {
 	if ending.Class != "" || len(last) == 0 { // its handler need not have written
 		u.unwatch()
 	}
-	if err := u.commitAfter(ctx, last); err != nil {
-		return asRefusal(asConflict(err))
-	}
-	u.key.Count(ctx)
-	return nil
+	err = u.commitAfter(ctx, last)
+	u.key.Count(ctx, err == nil)
+	return asRefusal(asConflict(err))
 }
 
 // asRefusal marks the error of a COMMIT at which a deferred constraint, a trigger or a queued statement has refused the handler's data.

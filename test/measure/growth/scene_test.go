@@ -274,9 +274,11 @@ func (s scene) records(ctx context.Context) {
 	claim.NewKeys = 1000
 	check(must2(s.st.BeginRecord(ctx, claim, nil)).Settle(ctx, store.Ending{}))
 	check(must2(s.st.BeginRecord(ctx, claim, &must(s.st.Find(ctx, claim.ID, "")).Record)).Settle(ctx, store.Ending{}))
-	claim = newRecord()
-	claim.Isolation = sql.LevelSerializable
-	check(must2(s.st.BeginRecord(ctx, claim, nil)).Settle(ctx, store.Ending{}))
+	for _, level := range []sql.IsolationLevel{sql.LevelDefault, sql.LevelSerializable} {
+		claim = newRecord()
+		claim.Isolation, claim.Key.Scope, claim.NewKeys = level, dedup.RandomMessageID(), 10 // each key is counted in the table
+		check(must2(s.st.BeginRecord(ctx, claim, nil)).Settle(ctx, store.Ending{}))
+	}
 }
 
 // groups has callers wait for the only connection, so that they share statements.

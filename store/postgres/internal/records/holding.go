@@ -28,14 +28,18 @@ WHERE pg_current_xact_id() IS NOT NULL
 const hasRecord = `
 SELECT true FROM oncebox.idempotency_store` + db.ByIndex + ` WHERE claim_id = ANY (ARRAY[$1::uuid]) ORDER BY claim_id LIMIT 1`
 
-// hasRecordOrFlood has a range: with ANY on the second column, the server reads all scopes of the consumer.
-const hasRecordOrFlood = `
-SELECT (` + hasRecord + `) IS TRUE, (
-  SELECT keys >= $4 AND minute = date_trunc('minute', oncebox.clock())
+// hasRecordNow also reads the minute in which a new key counts.
+const hasRecordNow = `
+SELECT (` + hasRecord + `) IS TRUE, oncebox.clock()`
+
+// hasRecordAndKeys also reads how many new keys the scope has in the table. It has a range: with ANY on the second column, the server
+// reads all scopes of the consumer.
+const hasRecordAndKeys = hasRecordNow + `, coalesce((
+  SELECT CASE WHEN minute = date_trunc('minute', oncebox.clock()) THEN keys END
   FROM oncebox.idempotency_scope` + db.ByIndex + `
   WHERE consumer = $2 AND scope BETWEEN $3 AND $3
   ORDER BY scope
-  LIMIT 1) IS TRUE`
+  LIMIT 1), 0)`
 
 // isLocked looks for the lock of a key without taking it. See https://www.postgresql.org/docs/current/view-pg-locks.html for its halves.
 const isLocked = `
@@ -52,21 +56,14 @@ VALUES ($1, $2, $3, $4, $5, CASE WHEN $6 = '' THEN 'COMPLETED' ELSE 'FAILED' END
   oncebox.clock(), oncebox.clock() + make_interval(secs => $8),
   nullif($9::integer, 0), $10::jsonb, $11, $12, $13, $14, oncebox.clock() + make_interval(secs => $15))`
 
-// insertCounted counts the key after its record, as in takeRecord. Before the handler, it would make the requests of a scope take turns.
-const insertCounted = `
-WITH ended AS (` + insertEnded + `
-RETURNING consumer, scope)` + countEnded
-
-// countApart counts the key of a unit that has committed.
-const countApart = `
-WITH ended AS (SELECT $1::smallint AS consumer, $2::text AS scope)` + countEnded
-
-const countEnded = `
+// countKeys adds new keys to those of a scope, unless their minute is over. It follows the record, as in takeRecord. Before the handler, it
+// would make the requests of a scope take turns.
+const countKeys = `
 INSERT INTO oncebox.idempotency_scope AS so_far (consumer, scope, minute, keys)
-SELECT consumer, scope, date_trunc('minute', oncebox.clock()), 1
-FROM ended
+SELECT $1, $2, now.minute, 1 + CASE WHEN now.minute = $4 THEN $3 ELSE 0 END
+FROM date_trunc('minute', oncebox.clock()) AS now (minute)
 ON CONFLICT ON CONSTRAINT idempotency_scope_once
-DO UPDATE SET keys = CASE WHEN so_far.minute = excluded.minute THEN so_far.keys + 1 ELSE 1 END, minute = excluded.minute`
+DO UPDATE SET keys = excluded.keys + CASE WHEN so_far.minute = excluded.minute THEN so_far.keys ELSE 0 END, minute = excluded.minute`
 
 // Holding has the statements of one such unit, and their answers.
 type Holding struct {
@@ -80,6 +77,7 @@ type Holding struct {
 
 	locked, there, flooded bool
 	lease                  *store.RecordLease // of the record that it replaces
+	count                  newKey
 }
 
 // NewHolding checks the arguments of [store.Answering.BeginRecord].
@@ -108,11 +106,11 @@ func (h *Holding) Messages() dedup.ClaimID {
 // First returns the calls that follow BEGIN.
 func (h *Holding) First() []db.Call {
 	s, claim := h.of, &h.claim
-	calls := []db.Call{question(&h.locked, lockKey, claim.ID.LockKey(s.db.Schema), db.Limit(claim.IdleTimeout))}
+	lock := question(&h.locked, lockKey, claim.ID.LockKey(s.db.Schema), db.Limit(claim.IdleTimeout))
 	if !h.isNew() || db.IsStrict(claim.Isolation) {
-		return calls
+		return []db.Call{lock}
 	}
-	return append(calls, h.read())
+	return []db.Call{lock, h.read()}
 }
 
 func (h *Holding) isNew() bool { return h.over == nil && !rules.IsKeyless(h.claim) }
@@ -123,10 +121,18 @@ func (h *Holding) read() db.Call {
 	if claim.NewKeys <= 0 || claim.Looks {
 		return question(&h.there, s.sql.hasRecord, db.UUIDOf(claim.ID))
 	}
-	return db.Call{
-		SQL: s.sql.hasRecordOrFlood, Args: []any{db.UUIDOf(claim.ID), h.Consumer.ID, h.scope, claim.NewKeys},
-		Each: func(scan func(...any) error) error { return scan(&h.there, &h.flooded) },
+	h.count = s.newKeys.expect(h.Consumer.ID, h.scope, claim.NewKeys)
+	call := db.Call{SQL: s.sql.hasRecordNow, Args: []any{db.UUIDOf(claim.ID)}}
+	into := []any{&h.there, &h.count.now}
+	if h.count.shares {
+		call.SQL, call.Args, into = s.sql.hasRecordAndKeys, append(call.Args, h.Consumer.ID, h.scope), append(into, &h.count.shared)
 	}
+	call.Each = func(scan func(...any) error) error {
+		err := scan(into...)
+		h.flooded = err == nil && h.count.isOneTooMany()
+		return err
+	}
+	return call
 }
 
 // Look comes before BEGIN, and reports whether a unit is to be opened. It asks nothing unless the claim only looks, or its
@@ -145,13 +151,22 @@ func (h *Holding) Look(ctx context.Context) (opens bool, err error) {
 	return !h.claim.Looks && !h.there && !h.flooded, err
 }
 
-// Count follows COMMIT. In a strict transaction, the count would make all requests of a scope conflict.
-func (h *Holding) Count(ctx context.Context) {
-	if h.isNew() && h.claim.NewKeys > 0 && db.IsStrict(h.claim.Isolation) {
+// Count follows COMMIT, and is told whether that has succeeded. In a strict transaction, the count would make all requests of a scope
+// conflict.
+func (h *Holding) Count(ctx context.Context, committed bool) {
+	saved := committed
+	if committed && h.count.shares && db.IsStrict(h.claim.Isolation) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
-		_ = h.of.db.Pipeline(ctx, db.Call{SQL: h.of.db.In(countApart), Args: []any{h.Consumer.ID, h.scope}}) // the request has taken effect
+		saved = h.of.db.Pipeline(ctx, h.save()) == nil // the request has taken effect
 	}
+	h.count.end(committed, saved)
+}
+
+// save returns the call that counts the key in the table, with those that only this process knows.
+func (h *Holding) save() db.Call {
+	others, minute := h.count.takeUnsaved()
+	return db.Call{SQL: h.of.sql.countKeys, Args: []any{h.Consumer.ID, h.scope, others, minute}}
 }
 
 func question(answer *bool, sql string, args ...any) db.Call {
@@ -209,8 +224,8 @@ func (h *Holding) Last(ending store.Ending) ([]db.Call, error) {
 		db.UUIDOf(claim.ID), h.Consumer.ID, h.scope, h.key, claim.Fingerprint.Bytes(),
 		string(ending.Class), reasonText(ending.Reason), db.Seconds(claim.Consumer.Retention),
 	}, answerArgs(ending)...)}}
-	if claim.NewKeys > 0 && !db.IsStrict(claim.Isolation) {
-		calls[0].SQL = s.sql.insertCounted
+	if h.count.shares && !db.IsStrict(claim.Isolation) {
+		calls = append(calls, h.save())
 	}
 	return calls, nil
 }

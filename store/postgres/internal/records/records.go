@@ -3,7 +3,7 @@
 // Start with Take in records.go, where a lease is taken, extended and released. settle.go has the statements that end an
 // intent, which package postgres runs in the handler's transaction. takemany.go and settlemany.go serve concurrent
 // callers together. provider.go has the calls, and operator.go what people see and repair. holding.go
-// has the records of transactional endpoints.
+// has the records of transactional endpoints, and newkeys.go counts their keys.
 package records
 
 import (
@@ -31,6 +31,7 @@ type Store struct {
 
 	takers   *sync.Map // of *takers, by takersKind
 	settlers *db.Gatherer[settling]
+	newKeys  *newKeys
 
 	logger   *slog.Logger
 	warnings *logs.Tally
@@ -39,21 +40,22 @@ type Store struct {
 // New returns the records of a database. A nil logger is slog.Default.
 func New(on *db.DB, logger *slog.Logger) Store {
 	return Store{
-		db: on, sql: newStatements(on.In), takers: new(sync.Map), settlers: new(db.Gatherer[settling]),
+		db: on, sql: newStatements(on.In), takers: new(sync.Map), settlers: new(db.Gatherer[settling]), newKeys: new(newKeys),
 		logger: logs.Or(logger), warnings: new(logs.Tally),
 	}
 }
 
 // statements are those on the leased path.
 type statements struct {
-	take, find, reclaim, renew, extend, release, settle     string
-	cutoffs, settleMany                                     string
-	takeInTurn, shorten, namespace                          string
-	lock, readCall, saveCall, saveOpened, saveAmount        string
-	dismissCalls, calls                                     string
-	unresolved, resolve, note, resolutions                  string
-	hold, reissue, states, called, scopes                   string
-	hasRecord, hasRecordOrFlood, insertEnded, insertCounted string
+	take, find, reclaim, renew, extend, release, settle string
+	cutoffs, settleMany                                 string
+	takeInTurn, shorten, namespace                      string
+	lock, readCall, saveCall, saveOpened, saveAmount    string
+	dismissCalls, calls                                 string
+	unresolved, resolve, note, resolutions              string
+	hold, reissue, states, called, scopes               string
+	hasRecord, hasRecordNow, hasRecordAndKeys           string
+	insertEnded, countKeys                              string
 
 	choices map[store.RecordChoice]string
 }
@@ -69,7 +71,8 @@ func newStatements(in func(string) string) statements {
 		unresolved: in(strings.ReplaceAll(unresolvedRecords, "$grace", "$2")),
 		resolve:    in(strings.ReplaceAll(resolveRecord, "$grace", "0")), note: in(noteResolution), resolutions: in(listResolutions),
 		hold: in(lockRecordOf), reissue: in(reissueRecord), states: in(recordStates), called: in(calledRecords), scopes: in(busiestScopes),
-		hasRecord: in(hasRecord), hasRecordOrFlood: in(hasRecordOrFlood), insertEnded: in(insertEnded), insertCounted: in(insertCounted),
+		hasRecord: in(hasRecord), hasRecordNow: in(hasRecordNow), hasRecordAndKeys: in(hasRecordAndKeys),
+		insertEnded: in(insertEnded), countKeys: in(countKeys),
 		choices: map[store.RecordChoice]string{
 			store.ChooseUnresolved: in(strings.ReplaceAll(chooseUnresolved, "$grace", "0")), store.ChooseProcessing: in(chooseProcessing),
 			store.ChooseCompleted: in(strings.ReplaceAll(chooseEnded, "$status", "'COMPLETED'")),
