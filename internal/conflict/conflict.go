@@ -20,3 +20,13 @@ func (p *Pauses) Wait(ctx context.Context) bool {
 	p.most = min(max(2*p.most, first), longest)
 	return deadline.Sleep(ctx, 1+rand.N(p.most))
 }
+
+// Yielding is the role of a store's batch that gives way to other transactions.
+type Yielding interface {
+	// GaveWay reports whether the batch has failed because it did not get a lock, whatever its handlers have made of that. It is
+	// asked after the batch has ended with err.
+	GaveWay(err error) bool
+	// HoldsUp reports whether another transaction waits for the batch. It is asked between handlers, and seldom takes a round trip.
+	// After an error the batch can't commit.
+	HoldsUp(ctx context.Context) (bool, error)
+}

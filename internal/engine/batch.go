@@ -102,7 +102,8 @@ func (c *Transactional) ignoreUpTo(ctx context.Context, all []unwantedDelivery, 
 // sharing decides how many messages of a consumer share a transaction.
 type sharing struct {
 	size    atOnce
-	resting atomic.Int64 // there are no batches until then, in Unix nanoseconds
+	resting rest         // there are no batches while it lasts
+	saved   atomic.Int64 // messages that have shared a transaction since a batch has last given way
 	failed  atomic.Int32 // batches since a message has last failed alone
 	said    sync.Map     // the advice that was logged
 	inspect sync.Once    // sets hidden; see hidesLeftovers
@@ -152,6 +153,8 @@ func (c *Transactional) handleBatch(ctx context.Context, b *batch) (done int) {
 	case err != nil:
 		c.failedBatch(ctx, b, err)
 		return 0
+	case through == len(b.all) && b.holdsUp:
+		c.sharing.size.failed(through)
 	case through == len(b.all):
 		c.sharing.size.worked(through)
 	case b.all[through].verdict != dedup.Proceed && b.all[through].verdict != dedup.Replay:
@@ -159,6 +162,7 @@ func (c *Transactional) handleBatch(ctx context.Context, b *batch) (done int) {
 	default: // the batch ended early
 		c.sharing.size.failed(2 * through)
 	}
+	c.sharing.saved.Add(int64(through))
 	for _, d := range b.all[:through] {
 		if d.verdict == dedup.Replay {
 			c.tell(ctx, d, d.replayed())
@@ -217,7 +221,7 @@ func (c *Transactional) handleAtOnce(ctx context.Context, b *batch, through []*d
 		_ = tx.Rollback(ctx)
 		return errNotShared
 	}
-	return nil
+	return c.lookForWaiting(ctx, b, tx)
 }
 
 // failedBatch identifies the delivery that failed a batch. The error is logged, since it may not recur when the
@@ -237,6 +241,10 @@ func (c *Transactional) failedBatch(ctx context.Context, b *batch, err error) {
 	if fault, ok := errors.AsType[*store.ClaimError](err); ok {
 		b.suspect = b.claimed(fault.Claim)
 	}
+	if !endedItself(err) && (errors.Is(err, store.ErrConflict) || b.yielding != nil && b.yielding.GaveWay(err)) {
+		c.giveWay(ctx, b)
+		return
+	}
 	if endedItself(err) {
 		c.LogFault(ctx, slog.LevelError, "a handler has ended the transaction of its batch", "messages", len(b.all), "claim", b.all[0].claim.ID.String(),
 			"risk", "their writes may be missing or doubled", "next", "check their writes, and remove COMMIT and ROLLBACK from the handler")
@@ -249,7 +257,7 @@ func (c *Transactional) failedBatch(ctx context.Context, b *batch, err error) {
 	c.LogFault(ctx, slog.LevelInfo, "batch is rolled back: its messages are redelivered, in smaller ones or alone", facts...)
 	if !errors.Is(err, store.ErrUnavailable) && c.sharing.failed.Add(1)%unexplained == 0 {
 		c.LogFault(ctx, slog.LevelWarn, "batches keep failing, and no message fails alone", append(facts,
-			"next", "a batch can hold one entity several times, and locks its rows until it ends: sum or sort them first")...)
+			"next", "a batch can hold one entity several times: sum its messages first")...)
 	}
 }
 
@@ -287,14 +295,14 @@ func (c *Transactional) Room() int {
 	switch {
 	case c.roles.batches == nil:
 		return 0
-	case time.Now().UnixNano() < c.sharing.resting.Load():
+	case c.sharing.resting.lasts():
 		return 1
 	}
 	return c.sharing.size.limit(c.roles.batches.MaxBatch())
 }
 
 // rest suspends batches.
-func (s *sharing) rest() { s.resting.Store(time.Now().Add(batchRest).UnixNano()) }
+func (s *sharing) rest() { s.resting.until.Store(time.Now().Add(batchRest).UnixNano()) }
 
 // mayShare reports whether a further message may use the transaction, after what its handlers have done so far.
 func (c *Transactional) mayShare(ctx context.Context, tx store.Batch) (bool, error) {

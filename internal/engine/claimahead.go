@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
 	"github.com/oncebox/oncebox/store"
@@ -20,29 +19,13 @@ type begun struct {
 	late  *time.Timer // gives it back
 }
 
-// end rolls the transaction back. That wastes a round trip, so none is opened in advance for a while.
+// end rolls the transaction back. That wastes a round trip, so none is opened in advance for a while. If a middleware
+// delays or drops messages, as a throttle does, each message opens its own.
 func (b *begun) end() {
 	b.late.Stop()
-	b.by.claimAhead.rest()
-	_ = b.unit.Rollback(context.Background()) // else it ends with its connection
-}
-
-// claimAhead says when no transaction is opened in advance. If a middleware delays or drops messages, as a throttle
-// does, each message opens its own.
-type claimAhead struct {
-	resting atomic.Int64 // until then, in Unix nanoseconds
-	length  atomic.Int64 // of that rest
-}
-
-// rest begins a rest, which is longer if the last one has ended recently. So a moment in which the process stood still costs little.
-func (a *claimAhead) rest() {
-	now, until, length := time.Now().UnixNano(), a.resting.Load(), int64(longestWait)
-	if now-until < int64(longestRest) {
-		length = min(max(4*a.length.Load(), length), int64(longestRest))
-	}
-	if now >= until && a.resting.CompareAndSwap(until, now+length) { // all workers may have met that moment
-		a.length.Store(length)
-	}
+	rest := &b.by.claimAhead
+	rest.begin(longestWait, longestRest, rest.endedWithin(longestRest)) // so a moment in which the process stood still costs little
+	_ = b.unit.Rollback(context.Background())                           // else it ends with its connection
 }
 
 const (
@@ -57,8 +40,7 @@ const (
 // commitAndClaimAhead commits a delivery's unit of work, and begins that of the next one if it is known.
 func (c *Transactional) commitAndClaimAhead(ctx context.Context, d *delivery, unit store.Unit) error {
 	can, is := unit.(store.Onward)
-	if !is || d.from == nil || !d.from.KilledAt.IsZero() || c.identity.Shadow || d.spent[running] > quickHandler ||
-		time.Now().UnixNano() < c.claimAhead.resting.Load() {
+	if !is || d.from == nil || !d.from.KilledAt.IsZero() || c.identity.Shadow || d.spent[running] > quickHandler || c.claimAhead.lasts() {
 		return unit.Commit(ctx)
 	}
 	message := d.message.Next()

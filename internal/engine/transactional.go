@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/bell"
+	"github.com/oncebox/oncebox/internal/conflict"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/store"
 )
@@ -18,7 +19,7 @@ import (
 type Transactional struct {
 	*Core
 	sharing    sharing
-	claimAhead claimAhead
+	claimAhead rest // no transaction is opened in advance while it lasts
 }
 
 // NewTransactional returns an engine on st, which must have transactions. config must be valid, with its defaults filled in.
@@ -49,6 +50,10 @@ type batch struct {
 	ending <-chan struct{}
 	// suspect is the delivery that stopped the batch; nil when unknown.
 	suspect *delivery
+	// yielding is its latest transaction, if that has this role.
+	yielding conflict.Yielding
+	// holdsUp means that another transaction has waited for it.
+	holdsUp bool
 }
 
 // handle takes one delivery to its outcome, and so to the last step: nil acks it, an error nacks it. It repeats the
@@ -121,6 +126,7 @@ func (c *Transactional) attempt(ctx context.Context, b *batch) (done int, err er
 	if tx == nil || err != nil {
 		return b.through(), err
 	}
+	b.yielding, _ = tx.(conflict.Yielding)
 	failpoint.Hit(failpoint.Claimed)
 	if err := c.holdBack(ctx, b.all, tx); err != nil {
 		_ = tx.Rollback(ctx)
@@ -285,6 +291,11 @@ func (c *Transactional) handleNew(ctx context.Context, b *batch, through int, tx
 		}
 		if done > 0 && (time.Since(began) > LongestBatch || bell.Closed(b.ending) || ctx.Err() != nil) {
 			break
+		}
+		if done > 0 {
+			if err = c.lookForWaiting(ctx, b, tx); err != nil || b.holdsUp {
+				break
+			}
 		}
 		if done > 0 && time.Since(since) > c.config.HandlerTimeout/16 { // give each handler nearly its full timeout
 			end(nil)

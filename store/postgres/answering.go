@@ -238,12 +238,17 @@ func asTrouble(err error) error { return asConflict(fmt.Errorf("%w: %w", store.E
 // return it. The methods do nothing on nil, and their caller holds the mutex of the transaction.
 type troubles struct {
 	first error
+	// lostLock means that any statement has not got a lock.
+	lostLock bool
 	// unread returns the error of the latest rows or batch, which only the handler has seen.
 	unread func() error
 }
 
 func (t *troubles) note(err error) {
-	if t != nil && err != nil && t.first == nil && isTrouble(err) {
+	if t == nil || err == nil {
+		return
+	}
+	if t.lostLock = t.lostLock || lostLock(err); t.first == nil && isTrouble(err) {
 		t.first = err
 	}
 }

@@ -24,6 +24,7 @@ type batch struct {
 	taken   []bool
 	dropped []int
 	edition string // of the catalog
+	holder  holder
 	turns   flow.Batch
 }
 
@@ -81,6 +82,10 @@ func (s *Store) beginBatch(ctx context.Context, claims []store.Claim, held []*st
 	default:
 		free, err = b.read(ctx, held, free, consumer.ID)
 	}
+	if err == nil && free > 0 {
+		b.shared.troubles = new(troubles)
+		b.shared.catalog, err = s.catalogs.At(ctx, b.edition, db.PgxSession{On: b.inner})
+	}
 	switch u.met(err); {
 	case err != nil:
 		if _, one := errors.AsType[*store.ClaimError](err); !one {
@@ -135,13 +140,14 @@ func (b *batch) take(ctx context.Context, consumer int16, allNew bool) (free int
 	for _, one := range b.turns.Ask(&b.store.flowPart, b.claims, consumer) {
 		one.Queue(&trip)
 	}
+	trip.Queue(waitBriefly)
 	trip.Queue(refuseCommit)
 	temporary := false
-	trip.Queue(catalog.ReadEdition).QueryRow(func(row pgx.Row) error { return row.Scan(&b.edition, &temporary) })
+	trip.Queue(catalog.ReadEdition).QueryRow(func(row pgx.Row) error { return row.Scan(&b.edition, &temporary, &b.holder.process) })
 	results := conn.SendBatch(ctx, &trip)
 	b.begin(results.Tx(), ids...)
 	err = results.Close() // which counts them
-	if temporary {
+	if b.holder.since = time.Now(); temporary {
 		b.shared.leftover = "the connection has a temporary table"
 	}
 	return free, err
@@ -178,6 +184,9 @@ func (b *batch) read(ctx context.Context, held []*store.Held, free int, consumer
 
 // Context returns parent with the transaction in it; see [store.Batch].
 func (b *batch) Context(parent context.Context, claim int) context.Context {
+	if outer, _ := parent.Value(txKey{}).(*managedTx); outer == nil || outer.shared != &b.shared {
+		parent = b.shared.stoppable(parent)
+	}
 	return context.WithValue(b.watch(parent, &b.shared.signs), txKey{}, &b.shared.handlers[claim])
 }
 
@@ -185,7 +194,7 @@ func (b *batch) Context(parent context.Context, claim int) context.Context {
 func (b *batch) Done(claim int) (last bool, err error) {
 	tx := &b.shared.handlers[claim]
 	tx.close()
-	if err := b.committable(); err != nil {
+	if err := cmp.Or(b.checkWaits(), b.committable()); err != nil {
 		return false, err
 	}
 	b.shared.mu.Lock()
@@ -206,12 +215,24 @@ func (b *batch) Drop(claim int) { b.dropped = append(b.dropped, claim) }
 
 // Commit commits all that was done; see [store.Batch].
 func (b *batch) Commit(ctx context.Context) error {
-	b.before = b.store.giveBack(b.claims, b.dropped)
+	defer b.shared.stopHandlers()
+	if b.close(); b.checkWaits() != nil {
+		return errors.Join(errGaveWay, b.unit.Rollback(ctx))
+	}
+	b.before = append([]step{{sql: waitAsAlone}}, b.store.giveBack(b.claims, b.dropped)...) // for ordering keys and deferred triggers
 	for _, one := range b.turns.Raise(b.dropped) {
 		b.before = append(b.before, step{one.SQL, one.Args})
 	}
 	b.before = append(b.before, step{sql: allowCommit})
 	return b.unit.Commit(ctx)
+}
+
+// Rollback undoes everything; see [store.Batch].
+func (b *batch) Rollback(ctx context.Context) error {
+	defer b.shared.stopHandlers()
+	b.close()
+	_ = b.checkWaits() // for GaveWay
+	return b.unit.Rollback(ctx)
 }
 
 // Three things outlive a statement and end with its transaction: settings, temporary rows, and triggers that wait for
@@ -224,23 +245,20 @@ var (
 )
 
 // Leftover says what the handlers may have left in the transaction; see [store.Leftovers].
-func (b *batch) Leftover(ctx context.Context) (string, error) {
+func (b *batch) Leftover(context.Context) (string, error) {
 	b.shared.mu.Lock()
 	defer b.shared.mu.Unlock()
-	if b.shared.catalog == nil && b.shared.leftover == "" {
-		known, err := b.store.catalogs.At(ctx, b.edition, db.PgxSession{On: b.inner})
-		if err != nil {
-			return "", db.Unavailable("read catalog", err)
-		}
-		b.shared.catalog = known
-	}
 	return b.shared.leftover, nil
 }
 
 // runs notes a statement of a handler. Its caller holds the mutex.
 func (s *shared) runs(sql string) {
 	s.signs.stated.Store(true)
-	if s.catalog != nil && s.leftover == "" {
-		s.leftover = s.catalog.Judge(sql)
+	if s.catalog == nil {
+		return
+	}
+	said := s.catalog.Judge(sql)
+	if s.leftover = cmp.Or(s.leftover, said.Leaves); said.Catches {
+		s.waitAsAlone()
 	}
 }

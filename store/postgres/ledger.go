@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store/postgres/internal/admin"
+	"github.com/oncebox/oncebox/store/postgres/internal/catalog"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/erasure"
 	"github.com/oncebox/oncebox/store/postgres/internal/flow"
@@ -59,6 +60,8 @@ type ledger struct {
 	roles     *roles
 	setbacks  *setbacks
 	seats     *seats
+	catalogs  *catalog.Cache
+	blockers  *blockers
 	vetting   vetting
 
 	nothingDistributed bool
@@ -71,6 +74,7 @@ func (l *ledger) open(config Config, from db.Source, carried func(context.Contex
 	l.sql, l.carried, l.nothingDistributed = newStatements(l.db.In), carried, config.NothingDistributed
 	l.gists, l.lookups, l.roles, l.setbacks = new(sqltext.Gists), newLookups(), new(roles), new(setbacks)
 	l.bell, l.sagaBell, l.unrelayed, l.seats = bell.New(), bell.New(), newUnrelayed(config.Logger), new(seats)
+	l.catalogs, l.blockers = new(catalog.Cache), new(blockers)
 
 	l.relayPart = relay.New(l.db)
 	l.recordPart = records.New(l.db, config.Logger)

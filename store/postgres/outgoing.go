@@ -138,8 +138,14 @@ func (t *managedTx) before(ctx context.Context, sql string) error {
 	if err := t.refuseEnding(said); err != nil {
 		return err
 	}
+	if t.gaveWay() { // a handler that tries again would keep the locks of its batch
+		t.stopHandlers()
+		return errGaveWay
+	}
 	t.leaves = t.leaves || said.Leaves
-	t.runs(sql)
+	if t.runs(sql); said.Saves && t.catalog != nil && t.healthy() { // a rollback to it would undo a later one
+		t.waitAsAlone()
+	}
 	if said.Role || t.roles.watched {
 		if err := t.noteRole(ctx); err != nil {
 			return err

@@ -24,6 +24,12 @@ type sqlBatch struct {
 	handlers []*handlerTx // by claim
 	dropped  []int
 	turns    flow.Batch
+	holder   holder
+
+	// These are of checkWaits. checked is zero if the batch waits as long as a single message.
+	checked                       time.Time
+	lastSeen                      serverError
+	seesErrors, lostLock, doubted bool
 }
 
 // BeginBatch opens one unit of work and takes the claims that are free; see [store.Batches]. All handlers of
@@ -99,6 +105,9 @@ func (b *sqlBatch) take(ctx context.Context, consumer int16, held []*store.Held)
 	if !slices.Contains(held, nil) {
 		return nil
 	}
+	if err := b.waitBriefly(ctx); err != nil {
+		return err
+	}
 	b.tx.guarded.Store(true)
 	return run(db.Call{SQL: refuseCommit})
 }
@@ -118,7 +127,7 @@ func (b *sqlBatch) comesLater(own *handlerTx, claim dedup.ClaimID) bool {
 // Done closes the transaction to a handler, as far as that is possible; see [SQLTxFrom]. It can't know of a SET.
 func (b *sqlBatch) Done(claim int) (last bool, err error) {
 	b.handlers[claim].close()
-	return false, b.committable()
+	return false, cmp.Or(b.checkWaits(), b.committable())
 }
 
 // committable checks the state in which a handler left the transaction. With the pgx driver it needs no round trip.
@@ -171,7 +180,9 @@ func (b *sqlBatch) Drop(claim int) { b.dropped = append(b.dropped, claim) }
 
 // Commit commits all that was done; see [store.Batch].
 func (b *sqlBatch) Commit(ctx context.Context) error {
-	b.close()
+	if b.close(); b.checkWaits() != nil {
+		return errors.Join(errGaveWay, b.sqlUnit.Rollback(ctx))
+	}
 	for _, one := range b.store.giveBack(b.claims, b.dropped) {
 		b.before = append(b.before, db.Call{SQL: one.sql, Args: one.args})
 	}
@@ -182,6 +193,7 @@ func (b *sqlBatch) Commit(ctx context.Context) error {
 // Rollback undoes everything; see [store.Batch].
 func (b *sqlBatch) Rollback(ctx context.Context) error {
 	b.close()
+	_ = b.checkWaits() // for GaveWay
 	return b.sqlUnit.Rollback(ctx)
 }
 

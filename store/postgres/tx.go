@@ -65,23 +65,24 @@ type shared struct {
 	setbacks *setbacks
 	signs    signs
 
-	mu       sync.Mutex       // guards the rest, and makes calls take turns
-	cause    error            // the statement that has aborted the transaction or closed its connection
-	dropped  error            // forbids COMMIT: something that was queued or published has not run, or see refuseEnding
-	stale    bool             // arguments did not fit; pgx keeps what it knows of the statement, though its table may have changed
-	eager    bool             // nothing may wait in the queue, since a handler can bypass it
-	buffered bool             // a message has waited in the outgoing of a handler
-	readOnly bool             // the transaction has refused a write, or a savepoint of it may have
-	ended    bool             // a statement of a handler ended the transaction
-	exposed  exposure         // by Conn
-	catalog  *catalog.Catalog // nil unless a batch was asked for its leftovers
-	leftover string           // see [store.Leftovers]
-	open     func() error     // begins the transaction at its first use; nil if it has begun
-	troubles *troubles        // nil unless its handler answers with a status, or its level is strict
-	roles    roleUse          // by handlers
-	handlers []managedTx      // of all claims, in their order; nil for one of WithTx
-	queued   []queued         // waits for the next round trip
-	turns    []turn           // in which messages were appended, where there are several handlers
+	mu       sync.Mutex           // guards the rest, and makes calls take turns
+	cause    error                // the statement that has aborted the transaction or closed its connection
+	dropped  error                // forbids COMMIT: something that was queued or published has not run, or see refuseEnding
+	stale    bool                 // arguments did not fit; pgx keeps what it knows of the statement, though its table may have changed
+	eager    bool                 // nothing may wait in the queue, since a handler can bypass it
+	buffered bool                 // a message has waited in the outgoing of a handler
+	readOnly bool                 // the transaction has refused a write, or a savepoint of it may have
+	ended    bool                 // a statement of a handler ended the transaction
+	exposed  exposure             // by Conn
+	catalog  *catalog.Catalog     // nil unless it is a batch
+	leftover string               // see [store.Leftovers]
+	open     func() error         // begins the transaction at its first use; nil if it has begun
+	troubles *troubles            // nil unless it is a batch, its handler answers with a status, or its level is strict
+	stops    []context.CancelFunc // see stoppable
+	roles    roleUse              // by handlers
+	handlers []managedTx          // of all claims, in their order; nil for one of WithTx
+	queued   []queued             // waits for the next round trip
+	turns    []turn               // in which messages were appended, where there are several handlers
 }
 
 // root is the transaction that a savepoint is in; its mutex serves all of them.
@@ -262,6 +263,12 @@ func (t *managedTx) Rollback(ctx context.Context) error {
 		}
 		// Invariant: statements queued before the savepoint were sent with it.
 		t.root().queued, t.root().cause, t.root().roles.undone = nil, nil, true
+		if t.root().eager { // a handler may go on with what it has got in the savepoint
+			t.root().goUnseen()
+			if err := t.root().sendQueued(ctx); err != nil {
+				return err
+			}
+		}
 		if t.root().exposed.lent { // the guard may have gone with the savepoint
 			return t.root().expose(ctx, true)
 		}
@@ -334,10 +341,10 @@ func (t *managedTx) QueryRow(ctx context.Context, sql string, args ...any) (row 
 
 func (t *managedTx) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string, from pgx.CopyFromSource) (n int64, err error) {
 	err = t.use(func() (err error) {
+		t.root().runs("COPY " + table.Sanitize())
 		if err := t.root().sendQueued(ctx); err != nil {
 			return err
 		}
-		t.root().runs("COPY " + table.Sanitize())
 		n, err = t.inner.CopyFrom(ctx, table, columns, from)
 		return err
 	})
@@ -386,7 +393,8 @@ func (t *managedTx) Prepare(ctx context.Context, name, sql string) (described *p
 // has no other way to say so.
 func (t *managedTx) LargeObjects() (objects pgx.LargeObjects) {
 	if err := t.use(func() error {
-		objects, t.root().eager = t.inner.LargeObjects(), true
+		objects = t.inner.LargeObjects()
+		t.root().goUnseen()
 		return t.root().sendQueued(context.Background())
 	}); err != nil {
 		panic(err)
@@ -402,8 +410,9 @@ func (t *managedTx) Conn() (conn *pgx.Conn) {
 		nested := t.root().leaves || t.root().outgoing.direct
 		t.root().signs.stated.Store(true)
 		// Statements on the raw connection are invisible here, and may include a savepoint or a SET.
-		t.root().leaves, t.root().eager = true, true
+		t.root().leaves = true
 		t.root().leftover = cmp.Or(t.root().leftover, "the handler uses Conn, whose statements oncebox can't see")
+		t.root().goUnseen()
 		if err := t.root().sendAll(context.Background()); err != nil {
 			return err
 		}
@@ -419,6 +428,13 @@ func (t *managedTx) Conn() (conn *pgx.Conn) {
 		return t.inner.Conn()
 	}
 	return conn
+}
+
+// goUnseen prepares for statements that bypass the transaction. Its caller holds the mutex, and then sends what is queued.
+func (t *managedTx) goUnseen() {
+	if t.eager = true; t.catalog != nil && t.healthy() {
+		t.waitAsAlone()
+	}
 }
 
 // oneRow is the answer of QueryRow.

@@ -50,7 +50,7 @@ const ahead = 64
 // Ahead is like Room, for subscribers that can abandon waiting messages at any time. Knowing the next
 // message saves the consumer a round trip to the database.
 func (h *Handover[M]) Ahead() int {
-	if h.Batch > 1 { // batches don't use WithNext, and a partial batch would be left over
+	if !h.Output.takesSingly(h.Batch) { // batches don't use WithNext, and a partial batch would be left over
 		return h.Room()
 	}
 	return ahead
@@ -69,13 +69,11 @@ func (h *Handover[M]) Deliver(ctx, stopping, patience context.Context, all []M) 
 		if alone >= 0 {
 			some = some[:min(max(alone, 1), len(some))]
 		}
-		if len(some) == 1 || stopping.Err() != nil || h.Brake != nil && h.Brake.On() {
+		if len(some) == 1 || next != nil || stopping.Err() != nil || h.Brake != nil && h.Brake.On() {
 			goOn, next = h.one(ctx, stopping, patience, next, all)
 			all, alone, most = all[1:], alone-1, max(most, 2)
 			continue
 		}
-		next.giveBack()
-		next = nil
 		var done, suspect int
 		done, suspect, goOn = h.several(ctx, stopping, patience, some)
 		if most = 2 * len(some); done < len(some) {
@@ -136,7 +134,7 @@ func (h *Handover[M]) one(ctx, stopping, patience context.Context, first *letter
 	}
 	var mu sync.Mutex // guards next and over: a handler may outlive its subscription
 	over := false
-	if len(all) > 1 && h.Batch <= 1 { // otherwise the next one is batched
+	if len(all) > 1 && h.Output.takesSingly(h.Batch) { // otherwise the next one is batched
 		consumer.WithNext(first.msg, func() *message.Message {
 			mu.Lock()
 			defer mu.Unlock()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -510,4 +511,43 @@ func TestHandover_OneByOneWhereABatchDoesNotReachItsConsumer(t *testing.T) {
 			require.Zero(t, nacked, "nobody has to wait for it")
 		})
 	}
+}
+
+// rivalled has batches that lose against another transaction while it is set.
+type rivalled struct {
+	counting
+	rival   *atomic.Bool
+	batches *atomic.Int32
+}
+
+func (r rivalled) BeginBatch(ctx context.Context, claims []store.Claim) (store.Batch, []*store.Held, error) {
+	if r.batches.Add(1); r.rival.Load() {
+		return nil, nil, store.ErrConflict
+	}
+	return r.counting.BeginBatch(ctx, claims)
+}
+
+func TestHandover_AfterABatchHasGivenWayMessagesAreClaimedAheadUntilItIsTriedAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := newPost(t)
+		st := rivalled{counting{p.memory, &p.begun}, new(atomic.Bool), new(atomic.Int32)}
+		st.rival.Store(true)
+		billing, err := consumer.New(st, consumer.Config{
+			Name: "billing", Key: consumer.Metadata("order_id"), OuterCodePassesThrough: true, MaxAttempts: 1, Logger: slog.New(slog.DiscardHandler),
+		})
+		require.NoError(t, err)
+		var tried, begun int32
+		p.deliver(billing.Middleware(func(msg *message.Message) ([]*message.Message, error) {
+			if time.Sleep(10 * time.Millisecond); msg.UUID == "500" {
+				st.rival.Store(false)
+				tried, begun = st.batches.Load(), p.begun.Load()
+			}
+			return nil, note(msg)
+		}), numbered(1200))
+		require.Len(t, strings.Fields(p.noted()), 1201)
+		require.EqualValues(t, 4, tried, "in 5 s, with rests of 0.1, 0.4, 1.6 and 6.4 s")
+		require.LessOrEqual(t, begun, 1+2*tried, "only the first message of a rest takes a trip of its own")
+		require.Greater(t, st.batches.Load(), tried+10)
+	})
 }

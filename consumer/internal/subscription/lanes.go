@@ -99,7 +99,7 @@ func (l *Lanes[M]) jobOf(s *Source[M]) *job[M] {
 		return s.takeProbe()
 	}
 	most := 1
-	if l.Batch > 1 {
+	if !l.Output.takesSingly(l.Batch) {
 		most = l.Output.roomFor(l.Batch)
 	} else if l.quick {
 		most = quickAhead
@@ -203,7 +203,7 @@ func (j *job[M]) settle(it *item[M], became Outcome, away time.Duration) bool {
 	defer l.mu.Unlock()
 	s.guarded = s.guarded || guarded
 	s.finish(it)
-	return l.Batch > 1 || !j.slow || l.idle() <= 0 // else idle workers get the rest
+	return !l.Output.takesSingly(l.Batch) || !j.slow || l.idle() <= 0 // else idle workers get the rest
 }
 
 // errAllFail is the cause in the log line of a brake.

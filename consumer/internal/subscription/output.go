@@ -55,6 +55,9 @@ func (o *Output) roomFor(batch int) int {
 	return max(1, min(batch, int(o.room.Load())))
 }
 
+// takesSingly reports whether the handler is known to take no batches for now.
+func (o *Output) takesSingly(batch int) bool { return batch <= 1 || o.room.Load() == 1 }
+
 // deliver delivers a message and waits for its ack or nack. away is the redelivery delay after a nack: the
 // one that the consumer requests, or else nackDelay. members are the notes of the messages that it stands for, if it is a batch.
 func (o *Output) deliver(stopping, patience context.Context, log *Log, msg *message.Message, nackDelay time.Duration, members ...*flow.Note) (became Outcome, away time.Duration) {

@@ -1,5 +1,6 @@
 // Package catalog finds out whether a handler's statement may leave a setting, a temporary row or a deferred trigger
-// for the next handler of a batch, through the tables, views and functions that it names.
+// for the next handler of a batch, through the tables, views and functions that it names. It also finds out whether the
+// statement may catch the error of a wait for a lock.
 //
 // Start with [Catalog.Judge]. [Cache.At] reads the database's catalog again when it has changed.
 package catalog
@@ -7,6 +8,8 @@ package catalog
 import (
 	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,8 +19,8 @@ import (
 )
 
 // ReadEdition goes with the claims of each batch. Its first column changes when a function is created or replaced, or
-// a trigger, view or policy is created. The second says whether the connection has a temporary table. What came with
-// the server has an OID below 16384; see https://www.postgresql.org/docs/current/system-catalog-initial-data.html
+// a trigger, view or policy is created. The second says whether the connection has a temporary table, and the third is its server process.
+// What came with the server has an OID below 16384; see https://www.postgresql.org/docs/current/system-catalog-initial-data.html
 const ReadEdition = `
 SELECT concat_ws(' ',
          (SELECT sum(xmin::text::bigint) FROM pg_proc WHERE oid >= 16384),
@@ -25,7 +28,8 @@ SELECT concat_ws(' ',
        pg_my_temp_schema() <> 0 AND EXISTS (
          SELECT FROM pg_depend
          WHERE refclassid = 'pg_namespace'::regclass AND refobjid = pg_my_temp_schema() AND classid = 'pg_class'::regclass
-       )`
+       ),
+       pg_backend_pid()`
 
 // readFunctions lists the functions that were added to the database, except those in C, which can't be read.
 const readFunctions = `
@@ -101,11 +105,24 @@ type Catalog struct {
 	edition string
 	until   time.Time
 	// leaves has the reason for each such name, with and without its schema. The empty name is in every statement.
-	leaves map[string]string
+	leaves marks
+	// catches has the names whose use may run a function that catches the error of a wait for a lock.
+	catches marks
 
 	mu     sync.RWMutex
-	judged map[string]string
+	judged map[string]Verdict
 }
+
+// Verdict is what a statement may do.
+type Verdict struct {
+	// Leaves says what it may leave in the transaction, or is "".
+	Leaves string
+	// Catches means that it may go on after a wait for a lock has failed, so that the client gets no error.
+	Catches bool
+}
+
+// MayCatch reports whether any function of the database may go on after a wait for a lock has failed.
+func (c *Catalog) MayCatch() bool { return len(c.catches) > 0 }
 
 // Cache keeps the catalog that was read last. The zero value has none.
 type Cache struct{ last atomic.Pointer[Catalog] }
@@ -116,12 +133,11 @@ func (c *Cache) At(ctx context.Context, edition string, on db.Session) (*Catalog
 		return known, nil
 	}
 	began := time.Now()
-	leaves, err := readCatalog(ctx, on)
-	if err != nil {
+	known := &Catalog{edition: edition, leaves: make(marks), catches: make(marks)}
+	if err := known.read(ctx, on); err != nil {
 		return nil, err
 	}
-	// A huge catalog gets a hundredth of the time.
-	known := &Catalog{edition: edition, until: time.Now().Add(max(catalogAge, 100*time.Since(began))), leaves: leaves}
+	known.until = time.Now().Add(max(catalogAge, 100*time.Since(began))) // a huge catalog gets a hundredth of the time
 	c.last.Store(known)
 	return known, nil
 }
@@ -131,19 +147,41 @@ type object struct{ schema, name string }
 
 func (o object) String() string { return o.schema + "." + o.name }
 
-// readCatalog finds what leaves something by itself, and then all that uses it.
-func readCatalog(ctx context.Context, on db.Session) (leaves map[string]string, err error) {
-	leaves = make(map[string]string)
-	users := make(map[string][]object)
-	var fresh []string
-	mark := func(one object, why string) {
-		for _, name := range []string{one.String(), one.name} {
-			if leaves[name] == "" {
-				leaves[name], fresh = why, append(fresh, name)
-			}
+// marks has a reason for some names.
+type marks map[string]string
+
+// add marks an object, and returns the names that were not marked before.
+func (m marks) add(one object, why string) (fresh []string) {
+	for _, name := range []string{one.String(), one.name} {
+		if m[name] == "" {
+			m[name], fresh = why, append(fresh, name)
 		}
 	}
-	err = on.Rows(ctx, readFunctions, nil, func(scan func(...any) error) error {
+	return fresh
+}
+
+// spread marks all that uses what is marked.
+func (m marks) spread(users map[string][]object) {
+	for fresh := slices.Sorted(maps.Keys(m)); len(fresh) > 0; fresh = fresh[1:] {
+		for _, user := range users[fresh[0]] {
+			fresh = append(fresh, m.add(user, m[fresh[0]])...)
+		}
+	}
+}
+
+// of returns the reason of the first name that is marked, or "".
+func (m marks) of(names []string) string {
+	why := m[""]
+	for _, name := range names {
+		why = cmp.Or(why, m[name])
+	}
+	return why
+}
+
+// read finds what leaves or catches something by itself, and then all that uses it.
+func (c *Catalog) read(ctx context.Context, on db.Session) error {
+	users := make(map[string][]object)
+	err := on.Rows(ctx, readFunctions, nil, func(scan func(...any) error) error {
 		var function object
 		var readable bool
 		var body string
@@ -155,7 +193,10 @@ func readCatalog(ctx context.Context, on db.Session) (leaves map[string]string, 
 			does = "is in a language that oncebox can't read"
 		}
 		if does != "" {
-			mark(function, "function "+function.String()+", which "+does)
+			c.leaves.add(function, "function "+function.String()+", which "+does)
+		}
+		if !readable || sqltext.CatchesLocks(body) {
+			c.catches.add(function, function.String())
 		}
 		for _, name := range names {
 			users[name] = append(users[name], function)
@@ -163,53 +204,53 @@ func readCatalog(ctx context.Context, on db.Session) (leaves map[string]string, 
 		return nil
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	err = on.Rows(ctx, readLinks, []any{sqltext.DefersTrigger, sqltext.ChangesSetting}, func(scan func(...any) error) error {
 		var one object
 		var used, fact string
 		err := scan(&one.schema, &one.name, &used, &fact)
 		if fact != "" {
-			mark(one, one.String()+", which "+fact)
+			c.leaves.add(one, one.String()+", which "+fact)
 		} else {
 			users[used] = append(users[used], one)
 		}
 		return err
 	})
-	for ; len(fresh) > 0; fresh = fresh[1:] {
-		for _, user := range users[fresh[0]] {
-			mark(user, leaves[fresh[0]])
-		}
-	}
-	return leaves, err
+	c.leaves.spread(users)
+	c.catches.spread(users)
+	return err
 }
 
-// Judge returns what a handler's statement may leave in the transaction, or "".
-func (c *Catalog) Judge(sql string) string {
+// Judge returns what a handler's statement may do.
+func (c *Catalog) Judge(sql string) Verdict {
 	c.mu.RLock()
-	why, known := c.judged[sql]
+	said, known := c.judged[sql]
 	c.mu.RUnlock()
 	if known {
-		return why
+		return said
 	}
 	does, names := sqltext.ReadStatements(sql)
-	reached := c.leaves[""]
-	for _, name := range names {
-		reached = cmp.Or(reached, c.leaves[name])
-	}
+	reached := c.leaves.of(names)
 	switch {
 	case does != "":
-		why = "the handler " + does
+		said.Leaves = "the handler " + does
 	case reached != "":
-		why = "the handler may use " + reached
+		said.Leaves = "the handler may use " + reached
+	}
+	switch {
+	case names == nil: // it is not read to its end
+		said.Catches = !sqltext.OnlySets(sql)
+	case c.MayCatch(): // nor is a function that leaves something, so that may call any other
+		said.Catches = reached != "" || c.catches.of(names) != ""
 	}
 	if len(sql) <= sqltext.LongestGist {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if c.judged == nil || len(c.judged) >= mostJudged {
-			c.judged = make(map[string]string)
+			c.judged = make(map[string]Verdict)
 		}
-		c.judged[sql] = why
+		c.judged[sql] = said
 	}
-	return why
+	return said
 }

@@ -2,6 +2,7 @@ package sqltext
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -56,6 +57,39 @@ func ReadFunction(body string) (does string, names []string) {
 		}
 	}
 	return readWords(words)
+}
+
+// CatchesLocks reports whether the body of a function may go on after the error lock_not_available. See
+// https://www.postgresql.org/docs/current/plpgsql-control-structures.html#PLPGSQL-ERROR-TRAPPING
+func CatchesLocks(body string) bool {
+	words := wordsOf(body)
+	for i, word := range words {
+		switch strings.TrimPrefix(word, `"`) {
+		case "others", "lock_not_available", "object_not_in_prerequisite_state", "sqlstate":
+			if before := wordAt(words, i-1); (before == "when" || before == "or") && (word != "sqlstate" || strings.Contains(body, "55")) {
+				return true
+			}
+		}
+	}
+	return catchesInText.MatchString(body)
+}
+
+// catchesInText finds a handler in a string, which the function may run.
+var catchesInText = regexp.MustCompile(`(?i)\bwhen\s+(others|lock_not_available)\b`)
+
+// OnlySets reports whether each statement of a text is a SET or RESET, which calls no function. SET CONSTRAINTS may.
+func OnlySets(sql string) bool {
+	words, before := wordsOf(sql), ";"
+	if len(words) < 2 || words[1] == "-" { // the name of a prepared statement
+		return false
+	}
+	for _, word := range words {
+		if before == ";" && word != "set" && word != "reset" || word == "constraints" {
+			return false
+		}
+		before = word
+	}
+	return true
 }
 
 // readWords looks at the rest of the text. A qualified name is returned with its qualifier, as in "shop.invoice".

@@ -48,3 +48,14 @@ func FuzzReadStatements(f *testing.F) {
 		}
 	})
 }
+
+func TestCatchesLocks(t *testing.T) {
+	for handler, catches := range map[string]bool{
+		"WHEN OTHERS THEN": true, "when unique_violation or LOCK_NOT_AVAILABLE then": true, "WHEN SQLSTATE '55P03' THEN": true,
+		"WHEN object_not_in_prerequisite_state THEN": true, `WHEN /* all */ "others" THEN`: true,
+		"WHEN unique_violation THEN": false, "WHEN SQLSTATE '23505' THEN": false, "WHEN no_data_found THEN": false,
+		"WHEN no_data_found THEN EXECUTE 'DO $$ BEGIN NULL; EXCEPTION WHEN OTHERS THEN NULL; END $$';": true,
+	} {
+		require.Equal(t, catches, CatchesLocks("BEGIN UPDATE others SET n = 1; EXCEPTION "+handler+"\nNULL; END"), handler)
+	}
+}

@@ -1,0 +1,200 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/conflict"
+	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/catalog"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
+)
+
+// A batch holds the locks of many messages, in no order. So its handlers wait only briefly for a lock, and it commits early when
+// others wait for it.
+//
+// Invariant: a batch never commits after such a wait has failed. Alone, its message would have got the lock, so what a handler
+// does instead must not last. Where the store could miss the error, statements wait as long as they would alone.
+
+var _, _ conflict.Yielding = (*batch)(nil), (*sqlBatch)(nil)
+
+// brief is how long a batch waits for a lock, and how often it looks for others that wait for it.
+const brief = 20 * time.Millisecond
+
+const (
+	// waitBriefly keeps the session's lock_timeout first: a select list is evaluated in its order.
+	waitBriefly = keepTimeout + `, set_config('lock_timeout', '20ms', true)`
+	// waitAsAlone leaves a timeout that a handler has set.
+	waitAsAlone = resetTimeout + ` WHERE current_setting('lock_timeout') = '20ms'`
+)
+
+var errGaveWay = fmt.Errorf("%w: its batch has waited for a lock, so the message runs again alone", store.ErrAborted)
+
+// queryCanceled is the SQLSTATE of a statement that was stopped. Whatever has stopped it, it is safe to run it again alone.
+const queryCanceled = "57014"
+
+// lostLock reports whether a statement may not have got a lock.
+func lostLock(err error) bool {
+	state := db.SQLState(err)
+	return state == db.LockNotAvailable || state == db.DeadlockDetected || state == queryCanceled
+}
+
+// GaveWay reports whether the batch has failed for a lock; see [conflict.Yielding].
+func (b *batch) GaveWay(err error) bool {
+	b.shared.mu.Lock()
+	defer b.shared.mu.Unlock()
+	return b.shared.gaveWay() || lostLock(err)
+}
+
+// gaveWay reports whether a handler of a batch is known not to have got a lock. Its caller holds the mutex.
+func (s *shared) gaveWay() bool { return s.catalog != nil && s.troubles.lostLock }
+
+// stoppable returns the context for a handler of a batch. It ends with the batch, and if the handler goes on after that has given way.
+func (s *shared) stoppable(parent context.Context) context.Context {
+	ctx, stop := context.WithCancel(parent)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stops = append(s.stops, stop)
+	return ctx
+}
+
+// stopHandlers ends those contexts. Its caller holds the mutex, or has closed the transaction.
+func (s *shared) stopHandlers() {
+	for _, stop := range s.stops {
+		stop()
+	}
+}
+
+// checkWaits returns an error if a handler has not got a lock.
+func (b *batch) checkWaits() error {
+	b.shared.mu.Lock()
+	defer b.shared.mu.Unlock()
+	if b.ended || b.shared.catalog == nil {
+		return nil
+	}
+	if b.shared.troubles.catchUp(b.inner); b.shared.gaveWay() {
+		return errGaveWay
+	}
+	return nil
+}
+
+// waitAsAlone precedes a statement of a batch whose error the store may not see. Its caller holds the mutex.
+func (s *shared) waitAsAlone() {
+	if s.catalog != nil {
+		s.queued = append(s.queued, queued{step{sql: waitAsAlone}, ofStore})
+	}
+}
+
+// GaveWay reports whether the batch has failed for a lock; see [conflict.Yielding].
+func (b *sqlBatch) GaveWay(err error) bool {
+	state := db.SQLState(err)
+	return b.lostLock || lostLock(err) || b.doubted && (state == "" || state == db.InFailedTransaction)
+}
+
+// waitBriefly leaves the batch to wait as long as a single message, unless the store can notice that a wait has failed. It sees no
+// statement, and errors only with the driver of pgx.
+func (b *sqlBatch) waitBriefly(ctx context.Context) error {
+	on, edition := db.SQLSession{On: b.tx}, ""
+	if err := on.Row(ctx, catalog.ReadEdition, nil, &edition, new(bool), &b.holder.process); err != nil {
+		return err
+	}
+	b.holder.since = time.Now()
+	if b.lastSeen, b.seesErrors = b.lastError(); !b.seesErrors {
+		return nil
+	}
+	known, err := b.store.catalogs.At(ctx, edition, on)
+	if err != nil || known.MayCatch() {
+		return err
+	}
+	b.checked = time.Now()
+	return on.Run(ctx, db.Call{SQL: waitBriefly})
+}
+
+// checkWaits returns an error if a handler may not have got a lock. The driver keeps only the last error, which can hide that
+// of a brief wait if there was time for one.
+func (b *sqlBatch) checkWaits() error {
+	if !b.seesErrors || b.ended {
+		return nil
+	}
+	if last, seen := b.lastError(); seen && last.at != b.lastSeen.at {
+		b.lastSeen, b.lostLock = last, b.lostLock || lostLock(&last.PgError)
+		b.doubted = b.doubted || !b.checked.IsZero() && time.Since(b.checked) >= brief
+	}
+	if !b.checked.IsZero() {
+		b.checked = time.Now()
+	}
+	if b.lostLock || b.doubted {
+		return errGaveWay
+	}
+	return nil
+}
+
+// HoldsUp reports whether another transaction waits for the batch; see [conflict.Yielding].
+func (b *batch) HoldsUp(ctx context.Context) (bool, error) {
+	b.shared.mu.Lock()
+	defer b.shared.mu.Unlock()
+	return b.store.blockers.have(ctx, b.holder, db.PgxSession{On: b.inner})
+}
+
+// HoldsUp reports whether another transaction waits for the batch; see [conflict.Yielding].
+func (b *sqlBatch) HoldsUp(ctx context.Context) (bool, error) {
+	return b.store.blockers.have(ctx, b.holder, db.SQLSession{On: b.tx.Tx})
+}
+
+// readBlockers lists the server processes for which others wait. Of another role's session, only its transaction is shown. A transaction
+// keeps its first view of the activity unless it clears that; see https://www.postgresql.org/docs/current/monitoring-stats.html#MONITORING-STATS-VIEWS
+const readBlockers = `
+SELECT blocker, pg_stat_clear_snapshot() IS NULL
+FROM unnest(0 || ARRAY(
+  SELECT unnest(pg_blocking_pids(pid))
+  FROM pg_stat_get_activity(NULL)
+  WHERE wait_event_type = 'Lock' AND wait_event <> 'extend' OR state IS NULL AND coalesce(backend_xid, backend_xmin) IS NOT NULL
+)) AS blocker`
+
+// holder is the transaction of a batch.
+type holder struct {
+	process int32
+	since   time.Time
+}
+
+// blockers are the transactions that hold others up. Whichever batch is next asks for all batches of its store.
+type blockers struct {
+	asked   atomic.Int64 // in Unix nanoseconds
+	last    atomic.Pointer[sighting]
+	refused atomic.Bool // the server does not let this role ask
+}
+
+type sighting struct {
+	at        time.Time
+	processes []int32
+}
+
+// have reports whether a transaction was seen to hold another up. on is that transaction.
+func (b *blockers) have(ctx context.Context, one holder, on db.Session) (bool, error) {
+	now := time.Now()
+	if now.Sub(one.since) < brief || b.refused.Load() {
+		return false, nil
+	}
+	if asked := b.asked.Load(); time.Duration(now.UnixNano()-asked).Abs() >= brief && b.asked.CompareAndSwap(asked, now.UnixNano()) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), db.DefaultEndTimeout)
+		defer cancel()
+		seen := &sighting{at: now}
+		err := on.Rows(ctx, readBlockers, nil, func(scan func(...any) error) error {
+			seen.processes = append(seen.processes, 0)
+			return scan(&seen.processes[len(seen.processes)-1], new(bool))
+		})
+		if err != nil {
+			if strings.HasPrefix(db.SQLState(err), "42") { // a missing right or function
+				b.refused.Store(true)
+			}
+			return false, fmt.Errorf("look for transactions that wait: %w", err)
+		}
+		b.last.Store(seen)
+	}
+	seen := b.last.Load()
+	return seen != nil && seen.at.After(one.since) && slices.Contains(seen.processes, one.process), nil
+}
