@@ -192,7 +192,9 @@ func deferral() []fact {
 			b.putAside("1", "a", 0)
 			onward, _ := b.take(claimOf(t, "2")).(store.Onward)
 			next, err := onward.CommitAndBegin(t.Context(), inLane(t, "3", "a"))
-			require.NoError(t, err)
+			if require.NoError(t, err); next == nil { // the store may leave it to Begin
+				next = b.take(inLane(t, "3", "a"))
+			}
 			require.Equal(t, store.Turn{Behind: true}, turnsOf(t, next).Turn(0))
 			require.NoError(t, next.Rollback(t.Context()))
 		}},

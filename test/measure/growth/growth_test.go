@@ -138,14 +138,15 @@ func grow(t *testing.T, m *meter, used bool) {
 	config := postgres.Config{Logger: slog.New(slog.DiscardHandler)}
 	var now atomic.Int32
 	open := func(plans string) []scene {
-		pool := func() *pgxpool.Pool {
+		pool := func(changes ...func(*pgxpool.Config)) *pgxpool.Pool {
 			return connect(t, dsn, explainAll+`; SET plan_cache_mode = `+plans, func(_ *pgconn.PgConn, notice *pgconn.Notice) {
 				m.note(state(now.Load()), notice.Message)
-			})
+			}, changes...)
 		}
+		spare := must(postgres.New(pool(func(config *pgxpool.Config) { config.MaxConns = 2 }), config))
 		std := stdlib.OpenDBFromPool(pool())
 		t.Cleanup(func() { std.Close() })
-		return []scene{{t, must(postgres.New(pool(), config)), owner}, {t, must(postgres.NewSQL(std, config)), owner}}
+		return []scene{{t, must(postgres.New(pool(), config)), spare, owner}, {t, must(postgres.NewSQL(std, config)), spare, owner}}
 	}
 	play := func(in state, scenes ...scene) {
 		now.Store(int32(in))
@@ -177,12 +178,15 @@ func grow(t *testing.T, m *meter, used bool) {
 }
 
 // connect returns a pool of one connection, which begins with setup.
-func connect(t *testing.T, dsn, setup string, notice pgconn.NoticeHandler) *pgxpool.Pool {
+func connect(t *testing.T, dsn, setup string, notice pgconn.NoticeHandler, changes ...func(*pgxpool.Config)) *pgxpool.Pool {
 	config := must(pgxpool.ParseConfig(dsn))
 	config.MaxConns, config.ConnConfig.OnNotice, config.ConnConfig.StatementCacheCapacity = 1, notice, 2000
 	config.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 		_, err := conn.Exec(ctx, setup)
 		return err
+	}
+	for _, change := range changes {
+		change(config)
 	}
 	pool := must(pgxpool.NewWithConfig(t.Context(), config))
 	t.Cleanup(func() {

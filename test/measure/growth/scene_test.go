@@ -60,6 +60,7 @@ type roles interface {
 type scene struct {
 	t     *testing.T
 	st    roles
+	spare store.Inbox   // has a connection to spare, so that it claims ahead
 	owner *pgxpool.Pool // is not measured
 }
 
@@ -157,6 +158,10 @@ func (s scene) claims(ctx context.Context) {
 			check(s.st.ForgetClaim(ctx, store.ClaimOrder{ClaimID: claim.ID, Who: who, Why: why}))
 		}
 	}
+	ahead := newClaim(time.Time{})
+	ahead.Lane = newID()
+	onward, _ := must2(s.spare.Begin(ctx, newClaim(time.Time{}))).(store.Onward)
+	check(must(onward.CommitAndBegin(ctx, ahead)).Commit(ctx))
 	strict := newClaim(time.Now().Add(-postgres.RingMaxAge))
 	strict.Isolation = sql.LevelSerializable
 	s.handle(ctx, strict, nil)
