@@ -89,7 +89,7 @@ bench/consume: ## Measure the way from Kafka into Postgres: a plain handler, onc
 	@$(ENV) -postgres -kafka -durable -- go run ./test/measure/peers/consume $(ARGS)
 
 .PHONY: bench/door
-bench/door: ## Measure typed handlers and HTTP endpoints, each beside the same code without oncebox
+bench/door: ## Measure typed handlers and HTTP endpoints, each beside the same code without oncebox, on loopback and across a network
 	@$(ENV) -postgres -kafka -durable -- go run ./test/measure/peers/consume -door $(ARGS)
 
 .PHONY: bench/flow

@@ -55,6 +55,13 @@ func ExampleNew() {
 	}
 }
 
+// Waiting messages share a transaction.
+func ExampleService_Configure_batches() {
+	s := oncebox.New(oncebox.Postgres(os.Getenv("ONCEBOX_POSTGRES_DSN")), oncebox.Config{Broker: sqlqueue.Broker{}})
+	oncebox.Handle(s, "billing", "orders", bill)
+	s.Configure(func(c *oncebox.Settings) { c.Batch = 100 }, "billing")
+}
+
 func ExampleService_Configure() {
 	s := oncebox.New(oncebox.Postgres(os.Getenv("ONCEBOX_POSTGRES_DSN")), oncebox.Config{Broker: sqlqueue.Broker{}})
 	oncebox.Handle(s, "billing", "orders", bill)
