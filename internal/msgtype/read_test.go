@@ -142,7 +142,7 @@ func FuzzDecode(f *testing.F) {
 func identityOf(k *Type, value reflect.Value) string {
 	key, keyErr := k.key(value)
 	made, err := k.fingerprint("billing", value)
-	return fmt.Sprint(key, keyErr, made.Bytes(), err)
+	return fmt.Sprintf("%q %v %x %v", key, keyErr, made.Bytes(), err)
 }
 
 type placed struct {
