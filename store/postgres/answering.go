@@ -110,7 +110,7 @@ func (l *ledger) beginRecord(ctx context.Context, claim store.RecordClaim, over 
 }
 
 // seats bound the open units of endpoints. Clients choose how many requests run, and must not take the connections that
-// the heartbeats of leases and relays need.
+// the heartbeats of leases and relays need. Batches on database/sql take one too, since their watchdog needs a connection.
 type seats struct {
 	counted sync.Once
 	taken   chan struct{} // nil if the pool has no limit, or no connection to spare

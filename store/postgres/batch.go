@@ -24,7 +24,7 @@ type batch struct {
 	taken   []bool
 	dropped []int
 	edition string // of the catalog
-	holder  holder
+	holder  *holder
 	turns   flow.Batch
 }
 
@@ -73,7 +73,7 @@ func (s *Store) beginBatch(ctx context.Context, claims []store.Claim, held []*st
 		return nil, db.Unavailable("acquire connection", err)
 	}
 	u := &unit{conn: conn, end: s.end, store: s, strayWrites: strayWrites{use: &consumer.Use}, level: claims[0].Isolation}
-	b := &batch{unit: u, claims: claims, taken: known}
+	b := &batch{unit: u, claims: claims, taken: known, holder: &holder{by: s.watchdog}}
 	free, err := b.take(ctx, consumer.ID, allNew)
 	switch {
 	case err != nil || free == asked:
@@ -83,7 +83,7 @@ func (s *Store) beginBatch(ctx context.Context, claims []store.Claim, held []*st
 		free, err = b.read(ctx, held, free, consumer.ID)
 	}
 	if err == nil && free > 0 {
-		b.shared.troubles = new(troubles)
+		b.shared.troubles, b.shared.holder = new(troubles), b.holder
 		b.shared.catalog, err = s.catalogs.At(ctx, b.edition, db.PgxSession{On: b.inner})
 	}
 	switch u.met(err); {
@@ -143,11 +143,12 @@ func (b *batch) take(ctx context.Context, consumer int16, allNew bool) (free int
 	trip.Queue(waitBriefly)
 	trip.Queue(refuseCommit)
 	temporary := false
-	trip.Queue(catalog.ReadEdition).QueryRow(func(row pgx.Row) error { return row.Scan(&b.edition, &temporary, &b.holder.process) })
+	trip.Queue(catalog.ReadEdition).QueryRow(func(row pgx.Row) error { return row.Scan(&b.edition, &temporary) })
+	b.holder.identify().Queue(&trip)
 	results := conn.SendBatch(ctx, &trip)
 	b.begin(results.Tx(), ids...)
 	err = results.Close() // which counts them
-	if b.holder.since = time.Now(); temporary {
+	if temporary {
 		b.shared.leftover = "the connection has a temporary table"
 	}
 	return free, err
@@ -185,7 +186,7 @@ func (b *batch) read(ctx context.Context, held []*store.Held, free int, consumer
 // Context returns parent with the transaction in it; see [store.Batch].
 func (b *batch) Context(parent context.Context, claim int) context.Context {
 	if outer, _ := parent.Value(txKey{}).(*managedTx); outer == nil || outer.shared != &b.shared {
-		parent = b.shared.stoppable(parent)
+		parent = b.holder.stoppable(parent)
 	}
 	return context.WithValue(b.watch(parent, &b.shared.signs), txKey{}, &b.shared.handlers[claim])
 }
@@ -215,8 +216,9 @@ func (b *batch) Drop(claim int) { b.dropped = append(b.dropped, claim) }
 
 // Commit commits all that was done; see [store.Batch].
 func (b *batch) Commit(ctx context.Context) error {
-	defer b.shared.stopHandlers()
-	if b.close(); b.checkWaits() != nil {
+	defer b.holder.stopHandlers()
+	b.close()
+	if b.holder.by.release(b.holder); b.checkWaits() != nil {
 		return errors.Join(errGaveWay, b.unit.Rollback(ctx))
 	}
 	b.before = append([]step{{sql: waitAsAlone}}, b.store.giveBack(b.claims, b.dropped)...) // for ordering keys and deferred triggers
@@ -229,8 +231,9 @@ func (b *batch) Commit(ctx context.Context) error {
 
 // Rollback undoes everything; see [store.Batch].
 func (b *batch) Rollback(ctx context.Context) error {
-	defer b.shared.stopHandlers()
+	defer b.holder.stopHandlers()
 	b.close()
+	b.holder.by.release(b.holder)
 	_ = b.checkWaits() // for GaveWay
 	return b.unit.Rollback(ctx)
 }

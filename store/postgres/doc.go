@@ -6,7 +6,7 @@
 // [New] returns a [Store] on pgx, and [NewSQL] one on database/sql. In the source, this package is the transaction of
 // a message:
 //
-//	claim.go     a claim is taken: Begin, and its INSERT (for a batch: batch.go, claimmany.go, yield.go)
+//	claim.go     a claim is taken: Begin, and its INSERT (for a batch: batch.go, claimmany.go, yield.go, watchdog.go)
 //	tx.go        the handler writes: TxFrom; queue.go and append.go hold back what can wait for COMMIT
 //	unit.go      Commit or Rollback; commit.go is the last round trip
 //	failure.go   a failed run is counted, or the message is dead-lettered

@@ -12,7 +12,6 @@ import (
 	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store/postgres/internal/admin"
-	"github.com/oncebox/oncebox/store/postgres/internal/catalog"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/erasure"
 	"github.com/oncebox/oncebox/store/postgres/internal/flow"
@@ -60,7 +59,7 @@ type ledger struct {
 	roles     *roles
 	setbacks  *setbacks
 	seats     *seats
-	catalogs  *catalog.Cache
+	watchdog  *watchdog
 	blockers  *blockers
 	vetting   vetting
 
@@ -74,7 +73,7 @@ func (l *ledger) open(config Config, from db.Source, carried func(context.Contex
 	l.sql, l.carried, l.nothingDistributed = newStatements(l.db.In), carried, config.NothingDistributed
 	l.gists, l.lookups, l.roles, l.setbacks = new(sqltext.Gists), newLookups(), new(roles), new(setbacks)
 	l.bell, l.sagaBell, l.unrelayed, l.seats = bell.New(), bell.New(), newUnrelayed(config.Logger), new(seats)
-	l.catalogs, l.blockers = new(catalog.Cache), new(blockers)
+	l.watchdog, l.blockers = &watchdog{db: l.db, watched: make(map[*holder]bool)}, new(blockers)
 
 	l.relayPart = relay.New(l.db)
 	l.recordPart = records.New(l.db, config.Logger)

@@ -139,7 +139,7 @@ func (t *managedTx) before(ctx context.Context, sql string) error {
 		return err
 	}
 	if t.gaveWay() { // a handler that tries again would keep the locks of its batch
-		t.stopHandlers()
+		t.holder.stopHandlers()
 		return errGaveWay
 	}
 	t.leaves = t.leaves || said.Leaves

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -24,12 +25,9 @@ type sqlBatch struct {
 	handlers []*handlerTx // by claim
 	dropped  []int
 	turns    flow.Batch
-	holder   holder
-
-	// These are of checkWaits. checked is zero if the batch waits as long as a single message.
-	checked                       time.Time
-	lastSeen                      serverError
-	seesErrors, lostLock, doubted bool
+	holder   *holder
+	lastSeen serverError // before the handlers
+	leave    func()      // its seat
 }
 
 // BeginBatch opens one unit of work and takes the claims that are free; see [store.Batches]. All handlers of
@@ -47,11 +45,16 @@ func (s *SQLStore) BeginBatch(ctx context.Context, claims []store.Claim) (store.
 		consumer.MetAll(held)
 		return nil, held, nil
 	}
+	leave, err := s.seats.take(ctx, s)
+	if err != nil {
+		return nil, nil, db.Unavailable("acquire connection", err)
+	}
 	u, err := s.beginUnit(ctx, dedup.ClaimID{}, consumer, claims[0].Isolation)
 	if err != nil {
+		leave()
 		return nil, nil, err
 	}
-	b := &sqlBatch{sqlUnit: u, claims: claims}
+	b := &sqlBatch{sqlUnit: u, claims: claims, holder: &holder{by: s.watchdog}, leave: sync.OnceFunc(leave)}
 	err = b.take(ctx, consumer.ID, held)
 	if b.met(err); err != nil {
 		if _, one := errors.AsType[*store.ClaimError](err); !one {
@@ -63,6 +66,7 @@ func (s *SQLStore) BeginBatch(ctx context.Context, claims []store.Claim) (store.
 	if slices.Contains(held, nil) {
 		return b, held, nil
 	}
+	defer b.leave()
 	defer b.release()
 	b.ended = true
 	if err := b.tx.Commit(); err != nil { // waits for replicas; see awaitReplica
@@ -105,7 +109,7 @@ func (b *sqlBatch) take(ctx context.Context, consumer int16, held []*store.Held)
 	if !slices.Contains(held, nil) {
 		return nil
 	}
-	if err := b.waitBriefly(ctx); err != nil {
+	if err := b.watchWaits(ctx); err != nil {
 		return err
 	}
 	b.tx.guarded.Store(true)
@@ -114,6 +118,9 @@ func (b *sqlBatch) take(ctx context.Context, consumer int16, held []*store.Held)
 
 // Context returns parent with the transaction in it; see [store.Batch].
 func (b *sqlBatch) Context(parent context.Context, claim int) context.Context {
+	if outer, _ := parent.Value(sqlTxKey{}).(*handlerTx); outer == nil || outer.batch != b {
+		parent = b.holder.stoppable(parent)
+	}
 	return context.WithValue(b.watch(parent, &b.signs), sqlTxKey{}, b.handlers[claim])
 }
 
@@ -180,6 +187,8 @@ func (b *sqlBatch) Drop(claim int) { b.dropped = append(b.dropped, claim) }
 
 // Commit commits all that was done; see [store.Batch].
 func (b *sqlBatch) Commit(ctx context.Context) error {
+	defer b.leave()
+	defer b.holder.stopHandlers()
 	if b.close(); b.checkWaits() != nil {
 		return errors.Join(errGaveWay, b.sqlUnit.Rollback(ctx))
 	}
@@ -192,6 +201,8 @@ func (b *sqlBatch) Commit(ctx context.Context) error {
 
 // Rollback undoes everything; see [store.Batch].
 func (b *sqlBatch) Rollback(ctx context.Context) error {
+	defer b.leave()
+	defer b.holder.stopHandlers()
 	b.close()
 	_ = b.checkWaits() // for GaveWay
 	return b.sqlUnit.Rollback(ctx)
@@ -199,6 +210,7 @@ func (b *sqlBatch) Rollback(ctx context.Context) error {
 
 // close closes the transaction to all handlers, and notes what they have left.
 func (b *sqlBatch) close() {
+	b.holder.by.release(b.holder)
 	for _, one := range b.handlers {
 		one.close()
 		if one.used.Load() {

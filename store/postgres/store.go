@@ -15,6 +15,7 @@ import (
 	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/catalog"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
@@ -121,6 +122,8 @@ type Store struct {
 	hooked bool
 	// settlers has an entry for each settlement with writes that is running; see leaveRoom.
 	settlers chan struct{}
+
+	catalogs catalog.Cache // empty until a batch has asked
 }
 
 // MaxUnits returns the size of the pool; see [store.Limited].

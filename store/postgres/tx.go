@@ -65,24 +65,24 @@ type shared struct {
 	setbacks *setbacks
 	signs    signs
 
-	mu       sync.Mutex           // guards the rest, and makes calls take turns
-	cause    error                // the statement that has aborted the transaction or closed its connection
-	dropped  error                // forbids COMMIT: something that was queued or published has not run, or see refuseEnding
-	stale    bool                 // arguments did not fit; pgx keeps what it knows of the statement, though its table may have changed
-	eager    bool                 // nothing may wait in the queue, since a handler can bypass it
-	buffered bool                 // a message has waited in the outgoing of a handler
-	readOnly bool                 // the transaction has refused a write, or a savepoint of it may have
-	ended    bool                 // a statement of a handler ended the transaction
-	exposed  exposure             // by Conn
-	catalog  *catalog.Catalog     // nil unless it is a batch
-	leftover string               // see [store.Leftovers]
-	open     func() error         // begins the transaction at its first use; nil if it has begun
-	troubles *troubles            // nil unless it is a batch, its handler answers with a status, or its level is strict
-	stops    []context.CancelFunc // see stoppable
-	roles    roleUse              // by handlers
-	handlers []managedTx          // of all claims, in their order; nil for one of WithTx
-	queued   []queued             // waits for the next round trip
-	turns    []turn               // in which messages were appended, where there are several handlers
+	mu       sync.Mutex       // guards the rest, and makes calls take turns
+	cause    error            // the statement that has aborted the transaction or closed its connection
+	dropped  error            // forbids COMMIT: something that was queued or published has not run, or see refuseEnding
+	stale    bool             // arguments did not fit; pgx keeps what it knows of the statement, though its table may have changed
+	eager    bool             // nothing may wait in the queue, since a handler can bypass it
+	buffered bool             // a message has waited in the outgoing of a handler
+	readOnly bool             // the transaction has refused a write, or a savepoint of it may have
+	ended    bool             // a statement of a handler ended the transaction
+	exposed  exposure         // by Conn
+	catalog  *catalog.Catalog // nil unless it is a batch
+	leftover string           // see [store.Leftovers]
+	open     func() error     // begins the transaction at its first use; nil if it has begun
+	troubles *troubles        // nil unless it is a batch, its handler answers with a status, or its level is strict
+	holder   *holder          // nil unless it is a batch
+	roles    roleUse          // by handlers
+	handlers []managedTx      // of all claims, in their order; nil for one of WithTx
+	queued   []queued         // waits for the next round trip
+	turns    []turn           // in which messages were appended, where there are several handlers
 }
 
 // root is the transaction that a savepoint is in; its mutex serves all of them.

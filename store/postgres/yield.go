@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/conflict"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/store/postgres/internal/catalog"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
@@ -18,7 +18,7 @@ import (
 // others wait for it.
 //
 // Invariant: a batch never commits after such a wait has failed. Alone, its message would have got the lock, so what a handler
-// does instead must not last. Where the store could miss the error, statements wait as long as they would alone.
+// does instead must not last. Where the store could miss the error, a watchdog takes the place of the timeout.
 
 var _, _ conflict.Yielding = (*batch)(nil), (*sqlBatch)(nil)
 
@@ -51,22 +51,8 @@ func (b *batch) GaveWay(err error) bool {
 }
 
 // gaveWay reports whether a handler of a batch is known not to have got a lock. Its caller holds the mutex.
-func (s *shared) gaveWay() bool { return s.catalog != nil && s.troubles.lostLock }
-
-// stoppable returns the context for a handler of a batch. It ends with the batch, and if the handler goes on after that has given way.
-func (s *shared) stoppable(parent context.Context) context.Context {
-	ctx, stop := context.WithCancel(parent)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.stops = append(s.stops, stop)
-	return ctx
-}
-
-// stopHandlers ends those contexts. Its caller holds the mutex, or has closed the transaction.
-func (s *shared) stopHandlers() {
-	for _, stop := range s.stops {
-		stop()
-	}
+func (s *shared) gaveWay() bool {
+	return s.catalog != nil && (s.troubles.lostLock || s.holder.waited.Load())
 }
 
 // checkWaits returns an error if a handler has not got a lock.
@@ -86,48 +72,32 @@ func (b *batch) checkWaits() error {
 func (s *shared) waitAsAlone() {
 	if s.catalog != nil {
 		s.queued = append(s.queued, queued{step{sql: waitAsAlone}, ofStore})
+		s.holder.by.watch(s.holder)
 	}
 }
 
 // GaveWay reports whether the batch has failed for a lock; see [conflict.Yielding].
-func (b *sqlBatch) GaveWay(err error) bool {
-	state := db.SQLState(err)
-	return b.lostLock || lostLock(err) || b.doubted && (state == "" || state == db.InFailedTransaction)
-}
+func (b *sqlBatch) GaveWay(err error) bool { return b.holder.waited.Load() || lostLock(err) }
 
-// waitBriefly leaves the batch to wait as long as a single message, unless the store can notice that a wait has failed. It sees no
-// statement, and errors only with the driver of pgx.
-func (b *sqlBatch) waitBriefly(ctx context.Context) error {
-	on, edition := db.SQLSession{On: b.tx}, ""
-	if err := on.Row(ctx, catalog.ReadEdition, nil, &edition, new(bool), &b.holder.process); err != nil {
+// watchWaits follows the claims. The store sees no statement on database/sql.
+func (b *sqlBatch) watchWaits(ctx context.Context) error {
+	if err := (db.SQLSession{On: b.tx}).Run(ctx, b.holder.identify()); err != nil {
 		return err
 	}
-	b.holder.since = time.Now()
-	if b.lastSeen, b.seesErrors = b.lastError(); !b.seesErrors {
-		return nil
-	}
-	known, err := b.store.catalogs.At(ctx, edition, on)
-	if err != nil || known.MayCatch() {
-		return err
-	}
-	b.checked = time.Now()
-	return on.Run(ctx, db.Call{SQL: waitBriefly})
+	b.lastSeen, _ = b.lastError()
+	b.holder.by.watch(b.holder)
+	return nil
 }
 
-// checkWaits returns an error if a handler may not have got a lock. The driver keeps only the last error, which can hide that
-// of a brief wait if there was time for one.
+// checkWaits returns an error if a handler has not got a lock. With the driver of pgx, that includes a deadlock that it has ignored.
 func (b *sqlBatch) checkWaits() error {
-	if !b.seesErrors || b.ended {
+	if b.ended || b.holder.since.IsZero() {
 		return nil
 	}
-	if last, seen := b.lastError(); seen && last.at != b.lastSeen.at {
-		b.lastSeen, b.lostLock = last, b.lostLock || lostLock(&last.PgError)
-		b.doubted = b.doubted || !b.checked.IsZero() && time.Since(b.checked) >= brief
+	if last, seen := b.lastError(); seen && last.at != b.lastSeen.at && lostLock(&last.PgError) {
+		b.holder.waited.Store(true)
 	}
-	if !b.checked.IsZero() {
-		b.checked = time.Now()
-	}
-	if b.lostLock || b.doubted {
+	if b.holder.waited.Load() {
 		return errGaveWay
 	}
 	return nil
@@ -155,10 +125,51 @@ FROM unnest(0 || ARRAY(
   WHERE wait_event_type = 'Lock' AND wait_event <> 'extend' OR state IS NULL AND coalesce(backend_xid, backend_xmin) IS NOT NULL
 )) AS blocker`
 
+// serverTx is how the server shows a transaction to other sessions.
+type serverTx struct {
+	process int32
+	id      string
+}
+
 // holder is the transaction of a batch.
 type holder struct {
-	process int32
-	since   time.Time
+	serverTx
+	since  time.Time
+	by     *watchdog
+	waited atomic.Bool // for a lock, in vain
+
+	stopping sync.Mutex
+	stops    []context.CancelFunc
+
+	mu       sync.Mutex
+	released bool // by its watchdog
+}
+
+const identifyHolder = `SELECT pg_backend_pid(), coalesce(pg_current_xact_id_if_assigned()::xid::text, '')`
+
+// identify returns the call that follows the claims.
+func (h *holder) identify() db.Call {
+	return db.Call{SQL: identifyHolder, Each: func(scan func(...any) error) error {
+		h.since = time.Now()
+		return scan(&h.process, &h.id)
+	}}
+}
+
+// stoppable returns the context for a handler. It ends with the batch, and if the handler goes on after that has given way.
+func (h *holder) stoppable(parent context.Context) context.Context {
+	ctx, stop := context.WithCancel(parent)
+	h.stopping.Lock()
+	defer h.stopping.Unlock()
+	h.stops = append(h.stops, stop)
+	return ctx
+}
+
+func (h *holder) stopHandlers() {
+	h.stopping.Lock()
+	defer h.stopping.Unlock()
+	for _, stop := range h.stops {
+		stop()
+	}
 }
 
 // blockers are the transactions that hold others up. Whichever batch is next asks for all batches of its store.
@@ -174,7 +185,7 @@ type sighting struct {
 }
 
 // have reports whether a transaction was seen to hold another up. on is that transaction.
-func (b *blockers) have(ctx context.Context, one holder, on db.Session) (bool, error) {
+func (b *blockers) have(ctx context.Context, one *holder, on db.Session) (bool, error) {
 	now := time.Now()
 	if now.Sub(one.since) < brief || b.refused.Load() {
 		return false, nil

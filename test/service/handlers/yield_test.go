@@ -149,24 +149,24 @@ func TestBatch_ThatMeetsALockEndsAsSingleMessagesDo(t *testing.T) {
 			return errors.Join(run(ctx, `SET LOCAL app.tenant = 'acme'`), run(ctx, credit))
 		}},
 
-		"savepoint in SQL": {"pgx", waits, "", inSavepoint},
-		"function":         {"pgx sql", waits, catching, statement(`SELECT try_credit()`)},
-		"trigger":          {"pgx sql", waits, catching, statement(`INSERT INTO payment VALUES (1)`)},
+		"savepoint in SQL": {"pgx", givesWay, "", inSavepoint},
+		"function":         {"pgx sql", givesWay, catching, statement(`SELECT try_credit()`)},
+		"trigger":          {"pgx sql", givesWay, catching, statement(`INSERT INTO payment VALUES (1)`)},
 		"deferred trigger": {"pgx sql", waits, catching, statement(`INSERT INTO late_payment VALUES (1)`)},
 		"queued function":  {"pgx", waits, catching, func(ctx context.Context) error { return postgres.Queue(ctx, `SELECT try_credit()`) }},
-		"copy": {"pgx", waits, catching, func(ctx context.Context) error {
+		"copy": {"pgx", givesWay, catching, func(ctx context.Context) error {
 			_, err := txOf(ctx).CopyFrom(ctx, pgx.Identifier{"payment"}, []string{"cents"}, pgx.CopyFromRows([][]any{{1}}))
 			return err
 		}},
-		"block": {"pgx", waits, "", statement(`DO $$ BEGIN ` + credit + `; EXCEPTION WHEN OTHERS THEN NULL; END $$`)},
-		"connection": {"pgx", waits, "", nested(func(ctx context.Context, part pgx.Tx) error {
+		"block": {"pgx sql pq", givesWay, "", statement(`DO $$ BEGIN ` + credit + `; EXCEPTION WHEN OTHERS THEN NULL; END $$`)},
+		"connection": {"pgx", givesWay, "", nested(func(ctx context.Context, part pgx.Tx) error {
 			_, err := part.Conn().Exec(ctx, credit)
 			return err
 		})},
-		"own timeout": {"pgx sql", waits, "", func(ctx context.Context) error {
+		"own timeout": {"pgx sql", givesWay, "", func(ctx context.Context) error {
 			return errors.Join(runOnEither(ctx, `SET LOCAL lock_timeout = '1h'`), runOnEither(ctx, credit))
 		}},
-		"connection behind a savepoint": {"pgx", waits, "", func(ctx context.Context) error {
+		"connection behind a savepoint": {"pgx", givesWay, "", func(ctx context.Context) error {
 			err := run(ctx, `SAVEPOINT early`)
 			conn := txOf(ctx).Conn()
 			if _, again := conn.Exec(ctx, `ROLLBACK TO early`); err != nil || again != nil {
@@ -178,7 +178,15 @@ func TestBatch_ThatMeetsALockEndsAsSingleMessagesDo(t *testing.T) {
 			}
 			return err
 		}},
-		"hidden errors": {"pq", waits, "", inSavepoint},
+		"block that catches a cancel": {"pgx sql pq", givesWay, "", statement(`DO $$ BEGIN ` + credit + `; EXCEPTION WHEN query_canceled THEN NULL; END $$`)},
+		"retried in SQL": {"pgx sql pq", givesWay, "", func(ctx context.Context) error {
+			_ = runOnEither(ctx, `SAVEPOINT again`)
+			for ctx.Err() == nil && runOnEither(ctx, credit) != nil {
+				_ = runOnEither(ctx, `ROLLBACK TO again`)
+			}
+			return ctx.Err()
+		}},
+		"hidden errors": {"pq", givesWay, "", inSavepoint},
 	} {
 		for driver := range strings.FieldsSeq(one.drivers) {
 			t.Run(name+"/"+driver, func(t *testing.T) {

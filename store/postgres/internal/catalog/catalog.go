@@ -19,7 +19,7 @@ import (
 )
 
 // ReadEdition goes with the claims of each batch. Its first column changes when a function is created or replaced, or
-// a trigger, view or policy is created. The second says whether the connection has a temporary table, and the third is its server process.
+// a trigger, view or policy is created. The second says whether the connection has a temporary table.
 // What came with the server has an OID below 16384; see https://www.postgresql.org/docs/current/system-catalog-initial-data.html
 const ReadEdition = `
 SELECT concat_ws(' ',
@@ -28,8 +28,7 @@ SELECT concat_ws(' ',
        pg_my_temp_schema() <> 0 AND EXISTS (
          SELECT FROM pg_depend
          WHERE refclassid = 'pg_namespace'::regclass AND refobjid = pg_my_temp_schema() AND classid = 'pg_class'::regclass
-       ),
-       pg_backend_pid()`
+       )`
 
 // readFunctions lists the functions that were added to the database, except those in C, which can't be read.
 const readFunctions = `
@@ -120,9 +119,6 @@ type Verdict struct {
 	// Catches means that it may go on after a wait for a lock has failed, so that the client gets no error.
 	Catches bool
 }
-
-// MayCatch reports whether any function of the database may go on after a wait for a lock has failed.
-func (c *Catalog) MayCatch() bool { return len(c.catches) > 0 }
 
 // Cache keeps the catalog that was read last. The zero value has none.
 type Cache struct{ last atomic.Pointer[Catalog] }
@@ -241,7 +237,7 @@ func (c *Catalog) Judge(sql string) Verdict {
 	switch {
 	case names == nil: // it is not read to its end
 		said.Catches = !sqltext.OnlySets(sql)
-	case c.MayCatch(): // nor is a function that leaves something, so that may call any other
+	case len(c.catches) > 0: // nor is a function that leaves something, so that may call any other
 		said.Catches = reached != "" || c.catches.of(names) != ""
 	}
 	if len(sql) <= sqltext.LongestGist {
