@@ -224,7 +224,7 @@ func (w *wired) receiveCommand(msg *message.Message) error {
 
 // forEngine returns what the consumer's engine must know of the service. runs is [engine.Service].Runs.
 func (w *wired) forEngine(runs bool) engine.Service {
-	service := engine.Service{Runs: runs, Book: w.booker()}
+	service := engine.Service{Runs: runs, Book: w.booker(), Gate: w.contract.Gate, Lineage: &w.contract.Lineage}
 	if w.takes() != commands {
 		return service
 	}

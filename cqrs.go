@@ -146,6 +146,9 @@ func (h *hooks) consumerOf(ctx context.Context, as called, first *msgtype.Type) 
 	if settings.Defer.OnDead == consumer.HoldKey {
 		return nil, errors.New("Defer: a handler of package cqrs has a subscriber of the program's own, so the service can't hold its keys")
 	}
+	if asked := settings.outset().Setting(); asked != "" {
+		return nil, errors.New(asked + ": a handler of package cqrs has a subscriber of the program's own, so the service can't choose where it begins")
+	}
 	if h.of.subscriberOf(name) != nil || len(settings.Middleware) > 0 {
 		return nil, errors.New("a handler of package cqrs takes no Middleware, and can't share its name with one that was added to the service")
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
@@ -165,7 +166,8 @@ func (c *core) subscriberOf(name string) *subscriber {
 	return nil
 }
 
-// Settings are those of one consumer of a service; see [Service.Configure].
+// Settings are those of one consumer of a service; see [Service.Configure]. Many are embedded, such as MaxAttempts, HandlerTimeout and
+// Mode. All are listed with their defaults at https://github.com/oncebox/oncebox/blob/main/docs/settings.md
 type Settings struct {
 	// LeasedConfig has the settings of package consumer. Those outside its Config apply only to leased consumers. Name
 	// is set and must stay; Wants, Types and OuterCodePassesThrough belong to the service. These mean more here:
@@ -176,9 +178,21 @@ type Settings struct {
 	//   - Concurrency is how many messages or batches are in flight in each process, in order per ordering key. On NATS
 	//     and RabbitMQ, one process then reads and the others stand by. With package pubsub it is up to the subscriber.
 	consumer.LeasedConfig
-	// Group is the consumer's group, durable or queue at the broker. A new one reads the topic from its start. Defaults to
-	// Name. With package shards on NATS or RabbitMQ, each database needs its own.
+	// Group is the consumer's group, durable or queue at the broker. A new one reads the topic from its start, and skips
+	// the messages that have claims. Defaults to Name. With package shards on NATS or RabbitMQ, each database needs its own.
 	Group string
+	// StartNow makes a new consumer skip what its topic holds at its first start. That point is stored, so a restart or another process
+	// skips nothing more. A consumer that has run, or whose Group the broker knows, goes on where it is, and logs that. Run refuses it unless the
+	// broker is Kafka, NATS or Postgres.
+	StartNow bool
+	// StartAt is like StartNow, for the first message whose timestamp is not before this time. It must not be in the future.
+	StartAt time.Time
+	// Rebuilds names an earlier consumer of the topic, whose messages this new one handles once more; see docs/lifecycle.md. Both may
+	// run side by side. Only the first of them to handle a message publishes, cancels and starts sagas for it. Run refuses it if either is
+	// leased, if the store is not Postgres or MongoDB, and if the topic has lost its beginning and StartAt is not set.
+	Rebuilds string
+	// Republish lets a rebuild publish, cancel and start sagas for every message, as any new consumer does.
+	Republish bool
 	// Batch is how many messages may share a transaction. Defaults to the broker's setting, which defaults to 1;
 	// with [HandleAll], to 100.
 	Batch int
@@ -271,6 +285,12 @@ func (c *core) settingsOf(name string, recovery *consumer.Recovery) (*Settings, 
 	}
 	if settings.Reading != "" && settings.Reading != Strict && settings.Reading != Lenient {
 		wrong = append(wrong, errors.New("Reading: unknown value; use oncebox.Strict or oncebox.Lenient"))
+	}
+	if settings.StartNow && (!settings.StartAt.IsZero() || settings.Rebuilds != "") {
+		wrong = append(wrong, errors.New("StartNow: can't be combined with StartAt or Rebuilds"))
+	}
+	if settings.Republish && settings.Rebuilds == "" {
+		wrong = append(wrong, errors.New("Republish: needs Rebuilds"))
 	}
 	if settings.Batch < 0 {
 		wrong = append(wrong, fmt.Errorf("Batch: %d is negative", settings.Batch))

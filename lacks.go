@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
@@ -51,6 +52,9 @@ func (w *wired) unmet(st roles) error {
 	if set.Version != nil && set.Mode != dedup.Observe && !has[store.Versioned](st) {
 		wrong = append(wrong, mistake.Within("Version", errNoVersions))
 	}
+	if set.Rebuilds != "" {
+		wrong = append(wrong, mistake.Within("Rebuilds", w.mayRebuild(st)))
+	}
 	d := set.Defer
 	switch asked := d.OnDead == consumer.HoldKey || d.After != 0 || d.Limit != 0 || d.Concurrency != 0 || d.PollEvery != 0; {
 	case !asked || w.mayDefer:
@@ -60,6 +64,22 @@ func (w *wired) unmet(st roles) error {
 		wrong = append(wrong, mistake.Within("Defer", lack{"deferral (store.Deferring)", "failed messages stay with the broker, so set only its OrderingKey"}))
 	}
 	return errors.Join(wrong...)
+}
+
+func (w *wired) mayRebuild(st roles) error {
+	switch {
+	case w.recovery != nil:
+		return errors.New("a leased consumer would make its calls again")
+	case w.takes() != messages || w.receives:
+		return errors.New("the commands, answers and events of sagas must not be handled again")
+	case w.settings.Mode == dedup.Observe:
+		return errors.New("in observe mode, duplicates would take effect")
+	case w.settings.Rebuilds == w.name:
+		return errors.New("a rebuild needs a new name, and names the former one here")
+	case lifecycle.RoleOf(st) == nil:
+		return lack{"rebuilds (store.Lifecycle)", "use Postgres or MongoDB"}
+	}
+	return nil
 }
 
 // appenderOf returns the store's outbox, or one that refuses everything.

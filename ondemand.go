@@ -227,6 +227,9 @@ func (f *function) start(ctx context.Context) (*run, error) {
 	if err == nil {
 		r.expectEvents()
 		r.noticeRestore(ctx)
+		err = r.contracts.Begin(ctx, nil)
+	}
+	if err == nil {
 		err = r.contracts.SignAll(ctx)
 	}
 	if err == nil {

@@ -95,6 +95,7 @@ func (s subscription) Subscribe(ctx context.Context, topic string) (<-chan *mess
 	set, told := s.of.settings, feedback.SubscriptionOf(ctx)
 	told.Watch, told.InService, told.SameGroup = engine.CoreOf(s.by).WatchLanes, true, set.sameGroup
 	told.Strict = s.of.contract.Rules() == contract.Strict
+	told.Gate, told.Position = s.of.contract.Gate, s.of.contract.Position
 	ctx = feedback.WithSubscription(ctx, told)
 	if s.of.dispatcher != nil {
 		ctx = context.WithValue(ctx, payload.Typed{}, true)
@@ -110,7 +111,7 @@ func (subscription) Close() error { return nil }
 
 // ordered reports whether the program has asked for the order of the consumer's messages.
 func (w *wired) ordered() bool {
-	return w.settings.Defer.OnDead == consumer.HoldKey || w.dispatcher != nil && w.dispatcher.HasOrder()
+	return w.settings.Defer.OnDead == consumer.HoldKey || w.settings.Rebuilds != "" || w.dispatcher != nil && w.dispatcher.HasOrder()
 }
 
 // feed is an open subscription as the router's subscriber.

@@ -61,6 +61,9 @@ func (s *Service[Tx]) Run(ctx context.Context) error {
 	if err == nil {
 		r.expectEvents()
 		r.noticeRestore(ctx)
+		err = r.contracts.Begin(ctx, r.broker)
+	}
+	if err == nil {
 		err = r.contracts.SignAll(ctx)
 	}
 	if err == nil {
@@ -126,9 +129,11 @@ func (r *run) all(ctx context.Context, stopReading func()) error {
 func (r *run) work(ctx context.Context, stopReading func()) error {
 	parts, ctx := errgroup.WithContext(ctx)
 	if r.router != nil {
+		r.contracts.FollowOnce(ctx) // the start may have taken long
 		parts.Go(func() error { return r.router.Run(ctx) })
 		<-r.router.Running() // it can't fail before, since its subscriptions exist
 		parts.Go(func() error { r.contracts.Renew(ctx); return nil })
+		parts.Go(func() error { r.contracts.Follow(ctx); return nil })
 	}
 	for _, one := range r.feeds {
 		parts.Go(func() error { return one.watch(ctx) })

@@ -27,7 +27,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Config is the configuration of a service.
+// Config is the configuration of a service. All settings are listed with their defaults at
+// https://github.com/oncebox/oncebox/blob/main/docs/settings.md
 type Config struct {
 	// Broker delivers the messages of handlers, and takes those of the outbox; see package broker. Required, unless the
 	// service has no handlers and no relay: NoRelay is set, or its store has no outbox.

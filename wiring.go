@@ -239,7 +239,12 @@ func (s *Settings) forTypes() *msgtype.Settings {
 func (s *Settings) forContract(terms contract.Terms) *deployment.Consumer {
 	return &deployment.Consumer{
 		Name: s.Name, Logger: s.Logger, Terms: terms, Reading: contract.Reading(s.Reading), KeysMayChange: s.KeysMayChange, Observes: s.Mode == dedup.Observe,
+		Outset: s.outset(), Gate: feedback.NewGate(),
 	}
+}
+
+func (s *Settings) outset() deployment.Outset {
+	return deployment.Outset{StartNow: s.StartNow, StartAt: s.StartAt, Rebuilds: s.Rebuilds, Republish: s.Republish}
 }
 
 // nameOf returns the name of a broker's package, or "" if that does not say which server it is.

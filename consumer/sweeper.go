@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
 
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/store"
@@ -40,7 +42,7 @@ type SweeperConfig struct {
 	// Defaults to 50 ms; negative: none.
 	Pause time.Duration
 	// Outage is how long a consumer may be down or lagging without losing claims that its backlog needs.
-	// Its claims are kept up to that much longer. Defaults to 30 days.
+	// Its claims are kept up to that much longer, and those of a paused consumer without a limit. Defaults to 30 days.
 	Outage time.Duration
 	// Tombstones is how long a leased consumer's expired record is kept without its answer, so that its key
 	// is rejected as expired instead of treated as new. Defaults to 30 days; negative: not at all.
@@ -273,8 +275,13 @@ func (s *Sweeper) piece(ctx context.Context, part store.SweepPart) (store.Swept,
 		done, err := s.expiring.Expire(ctx, order)
 		return done.Swept, err
 	}
+	state, err := lifecycle.Load(ctx, s.store)
+	if err != nil {
+		return store.Swept{}, err
+	}
 	return s.store.Sweep(ctx, store.SweepOrder{
 		Part: part, Rows: s.rows, Outage: s.config.Outage, Tombstones: s.config.Tombstones, Dry: s.config.Dry, Clock: s.clock.now(),
+		Spare: strings.Join(state.Spared(s.clock.now()), "\n"),
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -24,6 +25,9 @@ func Cancel(ctx context.Context, from store.Appender, which Delayed) (canceled i
 	canceler, is := from.(store.Canceler)
 	if !is {
 		return 0, fmt.Errorf("cancel delayed messages: %T is not a store.Canceler: %w", from, errors.ErrUnsupported)
+	}
+	if rebuild.Mutes(ctx) {
+		return 0, nil
 	}
 	return canceler.Cancel(ctx, which)
 }

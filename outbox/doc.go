@@ -52,4 +52,21 @@
 //
 // Operators list, retry, skip, drop and edit parked messages through [store.Operator], which the stores
 // implement. Changes are recorded in the audit trail.
+//
+// # Why snapshots
+//
+// Simpler designs fail. A relay that remembers the last ID skips late commits. Marking rows as sent leaves dead rows
+// that every poll must scan. With SKIP LOCKED, a key's second message can overtake its first.
+//
+// A relay that waits for the oldest open transaction stalls behind any long transaction. NOTIFY in the writer's
+// transaction would make writers commit one at a time. So oncebox sends its wake-ups after the commit, at most 50 a
+// second.
+//
+// # Tables on Postgres
+//
+// A message in the table outbox has the columns id, message_id, topic, ordering_key, headers (jsonb), payload (bytea)
+// and at. The columns xid, slot and bucket are for the relay.
+//
+// Messages also wait in outbox_delayed and outbox_parked. outbox_audit records repairs. Relays keep their state in
+// outbox_bucket, outbox_cursor, outbox_tick, outbox_relay and outbox_origin.
 package outbox

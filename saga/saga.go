@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -95,7 +96,10 @@ func (s *Saga[T]) start(ctx context.Context, key dedup.Key, data T) (none Instan
 			return none, fmt.Errorf("fingerprint: %w", err)
 		}
 	}
-	found, err := s.store.OpenSaga(ctx, opening)
+	var found *store.Saga
+	if !rebuild.Mutes(ctx) {
+		found, err = s.store.OpenSaga(ctx, opening)
+	}
 	switch {
 	case err != nil:
 		return none, err

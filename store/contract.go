@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 )
 
 // Contracts is the role of a store that keeps what each consumer of a service relies on, so that a later deployment can
@@ -16,6 +17,24 @@ type Contracts interface {
 	// SaveContract stores a contract if its Revision is one more than that of the stored one, or 1 if there is none.
 	// Otherwise it changes nothing, and fails with [ErrConflict]. It does not register the consumer.
 	SaveContract(ctx context.Context, contract Contract) error
+}
+
+// Lifecycle is the role of a store on which a service's consumers can be paused and rebuilt. Such a store deletes claims only in a sweep,
+// and obeys [SweepOrder].Spare. All methods are safe for concurrent use.
+type Lifecycle interface {
+	Contracts
+
+	// Contract returns one contract, whose Revision is 0 if there is none. Each process calls it every few seconds.
+	Contract(ctx context.Context, name string) (Contract, error)
+
+	// SaveAudited is SaveContract, and atomically adds an entry to the audit trail. Of that it takes Consumer, Verb, Who and Why, which
+	// are required.
+	SaveAudited(ctx context.Context, contract Contract, entry TrailEntry) error
+
+	// PeekClaim reads the claim of any consumer, for the handler whose transaction ctx carries. It takes and registers nothing, and waits
+	// for no connection. held is nil unless the claim has committed. forgotten is then as from [Forgetting], and was read after the
+	// claim. Errors: [ErrNoTx].
+	PeekClaim(ctx context.Context, claim Claim) (held *Held, forgotten time.Time, err error)
 }
 
 // MaxContractBytes is the largest size of [Contract].Terms. It fits into an item of DynamoDB.

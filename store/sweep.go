@@ -55,6 +55,8 @@ type SweepOrder struct {
 	// Clock is the caller's current time. Data must have expired by both this clock and the server's, so one wrong
 	// clock does no harm. If zero, only the server's is used.
 	Clock time.Time
+	// Spare names consumers, one on each line, whose cutoff stays where it is however long they are down; see [Lifecycle].
+	Spare string
 	// Dry only counts what would be deleted.
 	Dry bool
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/oncebox/oncebox/broker/internal/topics"
 	"github.com/oncebox/oncebox/consumer/amqp"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/reach"
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/amqp"
@@ -97,6 +98,11 @@ func isMissing(err error) bool {
 
 // Horizon is zero, because a queue deletes what is acked.
 func (*connection) Horizon(context.Context, string) (time.Duration, error) { return 0, nil }
+
+// Backlog names what AMQP does not show; see [horizon.Pausable].
+func (*connection) Backlog(context.Context, string) horizon.Backlog {
+	return horizon.Backlog{Limit: "any TTL, expiry or length limit of the queue"}
+}
 
 func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-chan *message.Message, error) {
 	if feedback.SubscriptionOf(ctx).SameGroup {

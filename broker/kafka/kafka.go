@@ -21,6 +21,7 @@ import (
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/broker/internal/topics"
 	"github.com/oncebox/oncebox/consumer/kafka"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/reach"
 	"github.com/oncebox/oncebox/outbox"
@@ -97,12 +98,21 @@ func (c *connection) create(ctx context.Context, topic string) error {
 // defaultHorizon is Kafka's default of retention.ms plus that of segment.ms.
 const defaultHorizon = 14 * 24 * time.Hour
 
-func (c *connection) Horizon(ctx context.Context, topic string) (time.Duration, error) {
+func (c *connection) settingsOf(ctx context.Context, topic string) (map[string]string, error) {
 	all, err := c.admin.DescribeTopicConfigs(ctx, topic)
 	var found kadm.ResourceConfig
 	if err == nil {
 		found, err = all.On(topic, func(one *kadm.ResourceConfig) error { return one.Err })
 	}
+	settings := make(map[string]string)
+	for _, one := range found.Configs {
+		settings[one.Key] = one.MaybeValue()
+	}
+	return settings, err
+}
+
+func (c *connection) Horizon(ctx context.Context, topic string) (time.Duration, error) {
+	settings, err := c.settingsOf(ctx, topic)
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition) && c.config.Create:
 		return defaultHorizon, nil
@@ -112,10 +122,6 @@ func (c *connection) Horizon(ctx context.Context, topic string) (time.Duration, 
 		return 0, fmt.Errorf("read its retention: %w", reach.Down(err))
 	case err != nil:
 		return 0, fmt.Errorf("read its retention, which needs the permission DescribeConfigs: %w", err)
-	}
-	settings := make(map[string]string)
-	for _, one := range found.Configs {
-		settings[one.Key] = one.MaybeValue()
 	}
 	return horizon.OfKafka(settings)
 }
@@ -133,6 +139,9 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 	sub, err := kafka.NewSubscriber(config)
 	if err == nil {
 		err = c.creator.Ensure(ctx, to.Topic)
+	}
+	if err == nil {
+		err = c.place(ctx, to, feedback.SubscriptionOf(ctx).Position)
 	}
 	if err != nil {
 		return nil, err

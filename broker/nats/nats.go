@@ -22,6 +22,7 @@ import (
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/broker/internal/topics"
 	"github.com/oncebox/oncebox/consumer/nats"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/reach"
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/jetstream"
@@ -37,7 +38,7 @@ type Broker struct {
 	Options []natsgo.Option
 	// Create creates a stream for each subject that has none: on disk, with one replica, keeping messages for 7 days.
 	Create bool
-	// Subscriber and Sink hold further settings. Conn, URL, Stream, Durable and FilterSubject are ignored. Sink.Subject
+	// Subscriber and Sink hold further settings. Conn, URL, Stream, Durable, FilterSubject and StartAt are ignored. Sink.Subject
 	// must be nil.
 	Subscriber nats.Config
 	Sink       sink.Config
@@ -162,6 +163,7 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 	config.Stream, config.Durable, config.FilterSubject = stream.CachedInfo().Config.Name, to.Group, to.Topic
 	config.Batch, config.Concurrency = cmp.Or(to.Batch, config.Batch), cmp.Or(to.Concurrency, config.Concurrency)
 	config.HandlerTimeout = cmp.Or(config.HandlerTimeout, max(2*cmp.Or(config.AckWait, nats.DefaultAckWait), 2*to.HandlerTimeout))
+	config.StartAt = feedback.SubscriptionOf(ctx).Position.Time
 	pinned := false
 	if durable, err := stream.Consumer(ctx, to.Group); err == nil {
 		held := durable.CachedInfo().Config

@@ -91,7 +91,8 @@ func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 		return func(ctx, stopping, patience context.Context) { one.run(ctx, stopping, patience, first) }, nil
 	}
 	logger := s.config.Logger.With(watermill.LogFields{"queue": s.config.Queue})
-	return s.subscriptions.Start(ctx, subscription.WhenThere("Queue", isMissing, logger, begin))
+	hold := s.config.AckTimeout / 3 // before they are overdue, and would come again
+	return s.subscriptions.Start(ctx, subscription.UnlessPaused(hold, logger, subscription.WhenThere("Queue", isMissing, logger, begin)))
 }
 
 // Close stops all subscriptions as described at [Subscriber.Subscribe] and waits for them. It returns an error if

@@ -48,6 +48,8 @@ type Config struct {
 	// allowed. It is also the topic to subscribe to. Defaults to all subjects of the
 	// stream; the topic is then the stream's name.
 	FilterSubject string
+	// StartAt is the time of the first message that a new durable delivers, by the server's clock. Defaults to the start of the stream.
+	StartAt time.Time
 	// AckWait is how long the server waits for an ack or nack before it redelivers a message, even if the first
 	// handler is still running. It is also how long the messages of a killed process wait. Defaults to 60 s.
 	AckWait time.Duration

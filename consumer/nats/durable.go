@@ -109,6 +109,9 @@ func (c Config) durable() jetstream.ConsumerConfig {
 		MaxDeliver:    c.MaxDeliver,
 		MaxAckPending: c.MaxAckPending,
 	}
+	if !c.StartAt.IsZero() {
+		made.DeliverPolicy, made.OptStartTime = jetstream.DeliverByStartTimePolicy, &c.StartAt
+	}
 	if c.OrderingKey != nil {
 		made.PriorityPolicy, made.PriorityGroups = jetstream.PriorityPolicyPinned, []string{priorityGroup}
 		made.PinnedTTL = min(max(c.AckWait, shortestPin), usualPin)

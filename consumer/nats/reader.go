@@ -82,10 +82,11 @@ func (r *reader) share(ctx, stopping, patience context.Context) {
 
 // beat periodically reports the workers' messages as in progress.
 func (r *reader) beat(working context.Context) {
-	if r.config.Batch == 1 && r.config.HandlerTimeout < r.config.AckWait {
-		return // nothing waits, and handlers are quick
-	}
+	quick := r.config.Batch == 1 && r.config.HandlerTimeout < r.config.AckWait // nothing waits, except in a pause
 	for deadline.Sleep(working, r.config.AckWait/3) {
+		if quick && !r.output.Gate().IsClosed() {
+			continue
+		}
 		for _, one := range r.workers {
 			one.beat()
 		}

@@ -62,6 +62,9 @@ func (w *worker) work(ctx, stopping, patience context.Context) {
 	}()
 	heard := time.Now()
 	for stopping.Err() == nil {
+		if w.pull.standing == 0 && len(w.pull.early) == 0 && !w.output.Gate().AwaitOpen(stopping) {
+			return
+		}
 		w.connected = w.connection()
 		all, err := w.pull.next(stopping, w.Room())
 		if len(all) > 0 {
@@ -205,6 +208,9 @@ func (w *worker) beat() {
 	defer w.mu.Unlock()
 	if len(w.open) == 0 {
 		return
+	}
+	if w.output.Gate().IsClosed() { // they wait for the end of a pause
+		w.since = time.Now()
 	}
 	early, most := w.pull.meanwhile(), w.config.HandlerTimeout
 	if w.handed > 1 {

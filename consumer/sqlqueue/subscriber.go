@@ -53,7 +53,7 @@ func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 		return newReader(s.config, topic, id, tables, found, output).run, nil
 	}
 	logger := s.config.Logger.With(watermill.LogFields{"topic": topic})
-	return s.subscriptions.Start(ctx, subscription.WhenThere("Table", isMissing, logger, open))
+	return s.subscriptions.Start(ctx, subscription.UnlessPaused(0, logger, subscription.WhenThere("Table", isMissing, logger, open))) // a lease would cost statements
 }
 
 // Close stops all subscriptions as described at [Subscriber.Subscribe] and waits for them. The Pool stays open. It

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/pgshared/streams"
 )
 
@@ -135,15 +136,33 @@ func enter(ctx context.Context, config Config, named names, reader string) (tabl
 	if err := prepare(ctx, config.Pool, named.offsets, makeOffsets); err != nil {
 		return nil, err
 	}
-	_, err := config.Pool.Exec(ctx, `
+	at, err := firstPlace(ctx, config.Pool, named)
+	if err != nil {
+		return nil, fmt.Errorf("enter group: %w", err)
+	}
+	_, err = config.Pool.Exec(ctx, `
 INSERT INTO `+named.offsets+` (consumer_group, offset_acked, last_processed_transaction_id)
-VALUES ($1, 0, '0') ON CONFLICT DO NOTHING`, config.Group)
+VALUES ($1, $2, $3::text::xid8) ON CONFLICT DO NOTHING`, config.Group, at.offset, at.transaction)
 	if err != nil {
 		return nil, fmt.Errorf("enter group: %w", err)
 	}
 	found, trip := newStream(named, config, reader), newTrip()
 	trip.Queue(found.check, config.Group).QueryRow(found.refuseRestored)
 	return found, commit(ctx, config.Pool, trip)
+}
+
+const hasRow = `SELECT EXISTS (SELECT FROM {messages} WHERE transaction_id = $1::text::xid8 AND "offset" = $2)`
+
+// firstPlace returns the position of a new group. If the row after which it is to begin is gone, so are the earlier ones.
+func firstPlace(ctx context.Context, pool *pgxpool.Pool, named names) (_ place, err error) {
+	at, there := feedback.SubscriptionOf(ctx).Position, false
+	if len(at.Offsets) > 0 {
+		err = pool.QueryRow(ctx, named.in(hasRow), at.Within, at.Offsets[0]).Scan(&there)
+	}
+	if !there {
+		return place{"0", 0}, err
+	}
+	return place{at.Within, at.Offsets[0]}, nil
 }
 
 // makeReading defines the table of leases. It has a row per reader and per delayed message, those of noteOwner,

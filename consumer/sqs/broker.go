@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/internal/destination"
+	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/internal/reach"
 	"github.com/oncebox/oncebox/outbox"
@@ -84,6 +85,14 @@ func (c *connection) Horizon(ctx context.Context, topic string) (time.Duration, 
 	default:
 		return 0, atStart(err)
 	}
+}
+
+// Backlog is the queue's retention; see [horizon.Pausable].
+func (c *connection) Backlog(ctx context.Context, topic string) horizon.Backlog {
+	if q, err := c.queues.find(ctx, topic); err == nil {
+		return horizon.Backlog{Keeps: q.retention}
+	}
+	return horizon.Backlog{Keeps: defaultRetention}
 }
 
 func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-chan *message.Message, error) {

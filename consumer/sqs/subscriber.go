@@ -175,6 +175,9 @@ func (r *reader) poll(ctx context.Context, into *backlog) {
 
 // receive makes one long poll, and reports whether more messages seem to be ready. One without any lasts at least a second.
 func (r *reader) receive(ctx context.Context, into *backlog) (more bool) {
+	if !r.output.Gate().AwaitOpen(ctx) {
+		return false
+	}
 	request := &sdk.ReceiveMessageInput{
 		QueueUrl: &r.queue.url, MaxNumberOfMessages: mostInRequest,
 		WaitTimeSeconds: int32(longestPoll.Seconds()), VisibilityTimeout: int32(r.config.Visibility.Seconds()),

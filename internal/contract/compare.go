@@ -128,7 +128,8 @@ func (c *Contract) comparePlace(v *Verdict, now Start) {
 	case differ(last.Broker, now.Broker):
 		v.object(accepted, "has read from the broker %s, and now reads from %s. What the former still holds would not be handled", last.Broker, now.Broker)
 	case differ(last.Group, now.Group):
-		v.object(true, "had the Group %q, and now has %q. It reads what the topic holds from its start, but not what waits in a former queue", last.Group, now.Group)
+		v.object(true, "had the Group %q, and now has %q. It reads what the topic holds from its start, but not what waits in a former queue. "+
+			"It skips the messages that it has claims for: to handle those again, see Settings.Rebuilds", last.Group, now.Group)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/payload"
 )
 
@@ -66,6 +67,9 @@ type Deployment struct {
 	Stopped bool `json:"stopped,omitempty"`
 	// With names the other consumers of its service.
 	With []string `json:"with,omitempty"`
+	// Pauses means that its processes follow pauses and rebuilds. Backlog is then what its broker has said at its last start.
+	Pauses  bool            `json:"pauses,omitempty"`
+	Backlog horizon.Backlog `json:"backlog,omitzero"`
 }
 
 // Terms are what a consumer's claims, versions and waiting messages depend on.

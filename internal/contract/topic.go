@@ -47,7 +47,7 @@ func (c *Contract) CompareTopic(v *Verdict, name string, now Start, all []Neighb
 		case isNew:
 			sure := moved >= 0 || other.HasRun && (now.Group == other.Last().Group || isSlip(name, other.Name))
 			v.object(now.Accepts || !sure, "is new, and has the topic and types of consumer %q, which this service lacks. If that was renamed, give it its name back: "+
-				"a new name has no claims, and handles again all that the topic holds", other.Name)
+				"a new name has no claims, and handles again all that the topic holds. If it is meant to, Configure Rebuilds", other.Name)
 		case moved >= 0:
 			v.object(now.Accepts || !other.Retired.IsZero(), "takes over %s from consumer %q, whose claims it does not get. Messages that the topic still holds, or that "+
 				"return, would be handled again: leave the type with %[2]q, or first give this consumer a topic of its own", gained[moved], other.Name)

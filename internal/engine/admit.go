@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/rebuild"
 )
 
 // admit is the door. Every claim is derived here: that of a message, of a member of a batch, of a message that is claimed in
@@ -39,7 +40,7 @@ func (c *Core) deliver(ctx context.Context, d *delivery, handle func(ctx context
 			d.invalid = true
 			return fmt.Errorf("consumer %s: %w", c.config.Name, err)
 		}
-		return handle(c.traceCall(ctx, d), nil)
+		return handle(c.traceCall(rebuild.With(ctx, nil), d), nil)
 	}
 	d.letter = c.letterOf(d.message)
 	ctx = c.arrive(ctx, d)
@@ -125,3 +126,9 @@ func (c *Core) ignore(ctx context.Context, d *delivery, next bool) {
 	}
 	c.tell(ctx, d, d.event(EventIgnored))
 }
+
+// errPaused is a cancellation, which counts no attempt.
+var errPaused = fmt.Errorf("the consumer is paused: %w", errors.Join(ErrBusy, context.Canceled))
+
+// turnsBack reports whether a message has waited for its claim until its consumer was paused. All others wait with their subscriber.
+func (c *Core) turnsBack(d *delivery) bool { return !d.isCall() && c.service.Gate.StopsHandlers() }

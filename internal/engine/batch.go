@@ -192,8 +192,8 @@ func (c *Transactional) limitSharing(ctx context.Context, b *batch, through int,
 
 // endsBatch reports whether the handler that has just returned must be the last. last is what the store has said.
 func (c *Transactional) endsBatch(ctx context.Context, tx store.Batch, last bool) bool {
-	may, _ := c.mayShare(ctx, tx) // only the first call can fail
-	if may && last {
+	may, _ := c.mayShare(ctx, tx)          // only the first call can fail
+	if may && last && c.lineage() == nil { // or it is the lineage's claim
 		c.ExplainSingles(ctx, "the handler leaves a lock, a named savepoint, a setting or a saga in its transaction", adviseEnds)
 	}
 	return last || !may
@@ -207,9 +207,9 @@ func (c *Transactional) handleAtOnce(ctx context.Context, b *batch, through []*d
 	}
 	handling, end := c.contextFor(ctx, b)
 	defer end(nil)
-	err := c.within(ctx, handling, fresh[0], tx, func(ctx context.Context, _ store.Tracking) (store.Answer, error) {
+	err := c.within(ctx, handling, fresh[0], tx, c.inLineage(b, tx, fresh, func(ctx context.Context, _ store.Tracking) (store.Answer, error) {
 		return store.Answer{}, b.handleAll(ctx, tx, fresh)
-	})
+	}))
 	for _, d := range fresh[1:] {
 		d.spent[running] = fresh[0].spent[running]
 	}
@@ -235,7 +235,7 @@ func (c *Transactional) failedBatch(ctx context.Context, b *batch, err error) {
 		c.ExplainSingles(ctx, cause.Why, cause.Advice)
 		return
 	}
-	if ctx.Err() != nil || errors.Is(err, errNotShared) { // neither is a message's fault
+	if ctx.Err() != nil || errors.Is(err, errNotShared) || errors.Is(err, errPaused) { // none is a message's fault
 		return
 	}
 	if fault, ok := errors.AsType[*store.ClaimError](err); ok {

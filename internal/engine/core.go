@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/internal/repeats"
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
@@ -130,6 +131,9 @@ type Service struct {
 	// Reconciled is nil unless the consumer answers its messages. Receiver then says so in its dead letters.
 	Reconciled Reconciled
 	Receiver   letter.Receiver
+	// Gate is closed while the consumer is paused. Lineage points to nil unless it is a rebuild, or has one.
+	Gate    *feedback.Gate
+	Lineage *atomic.Pointer[rebuild.Lineage]
 }
 
 // JoinService makes the consumer a part of a service. Call it before the consumer is added to a router.

@@ -55,7 +55,7 @@ func (c *Core) NewDeferral(ctx context.Context, config DeferralConfig) *Deferral
 		Concurrency: config.Concurrency, Limit: config.Limit, PollEvery: config.PollEvery,
 		// A delivery that takes longer may meet its own redelivery, which finds the claim in flight.
 		Lease: c.config.HandlerTimeout + DefaultBusyHold,
-		Brake: &d.brake, Interval: d.interval, Told: func(err error) { c.noteRetrier(ctx, err) },
+		Gate:  c.service.Gate, Brake: &d.brake, Interval: d.interval, Told: func(err error) { c.noteRetrier(ctx, err) },
 		Deliver: func(due store.Due) retrier.Answer {
 			if c.awaitsReplay(due) {
 				d.brake.Wasted(feedback.Retry)

@@ -31,7 +31,7 @@
 //
 // They fail differently, so each has its own loop.
 //
-//	transactional.go  handle  with batch.go, yield.go and claimahead.go
+//	transactional.go  handle  with batch.go, yield.go, claimahead.go and lineage.go
 //	leased.go         handle  take.go gets the record, lease.go keeps it, settle.go ends it, recovery.go is for unknown
 //	                          outcomes; with ledger.go, answer.go, owed.go, recipient.go and call.go
 //	endpoint.go       serve   has the records of a leased consumer, and no lease; with flight.go

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -160,7 +161,7 @@ func (l *Leased) handle(ctx context.Context, e *leasedDelivery) error {
 				continue
 			}
 			return l.unavailable(ctx, e, class, err)
-		case o != nil && ctx.Err() != nil:
+		case o != nil && (ctx.Err() != nil || l.turnsBack(e.delivery)):
 			return l.giveBack(ctx, e, o)
 		case o != nil && e.mayCall(ctx):
 			failpoint.Hit(failpoint.LeaseTaken)
@@ -180,10 +181,10 @@ func (l *Leased) handle(ctx context.Context, e *leasedDelivery) error {
 	}
 }
 
-// giveBack ends a delivery whose context ended before its handler began.
+// giveBack ends a delivery whose context ended, or whose consumer was paused, before its handler began.
 func (l *Leased) giveBack(ctx context.Context, e *leasedDelivery, o *owned) error {
 	released := l.release(ctx, o, store.Release{Repeatable: e.verdict != dedup.Recover && !e.repeats, Reason: "interrupted before the handler began"})
-	return l.interrupted(ctx, e.delivery, errors.Join(ctx.Err(), released))
+	return l.interrupted(ctx, e.delivery, errors.Join(cmp.Or(ctx.Err(), errPaused), released))
 }
 
 // own continues a delivery once this process holds the lease.

@@ -37,6 +37,7 @@ type roles struct {
 	runs      store.Marking
 	drops     store.Drops
 	finder    store.ReportFinder
+	lifecycle store.Lifecycle
 
 	// batches is nil if messages go one by one.
 	batches store.Batches
@@ -85,6 +86,7 @@ func rolesOf(st store.Inbox, config Config) roles {
 	}
 	behind, _ := wrapper.Behind(st)
 	r.distrusting, r.distrusted = roleOr[store.Distrusting](behind, nil), new(restore.Cutoff)
+	r.lifecycle = roleOr[store.Lifecycle](behind, nil)
 	r.noTransactions = new(atomic.Bool)
 	r.noTransactions.Store(!hasTransactions(st))
 	_, r.onSQL = st.(store.OnSQL)

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/conflict"
 	"github.com/oncebox/oncebox/internal/failpoint"
+	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -19,7 +21,8 @@ import (
 type Transactional struct {
 	*Core
 	sharing    sharing
-	claimAhead rest // no transaction is opened in advance while it lasts
+	claimAhead rest        // no transaction is opened in advance while it lasts
+	lastMuted  atomic.Bool // see inLineage
 }
 
 // NewTransactional returns an engine on st, which must have transactions. config must be valid, with its defaults filled in.
@@ -54,6 +57,8 @@ type batch struct {
 	yielding conflict.Yielding
 	// holdsUp means that another transaction has waited for it.
 	holdsUp bool
+	// lineage is the consumer's, as its handlers have known it.
+	lineage *rebuild.Lineage
 }
 
 // handle takes one delivery to its outcome, and so to the last step: nil acks it, an error nacks it. It repeats the
@@ -84,6 +89,8 @@ func (c *Transactional) handle(ctx context.Context, d *delivery) (outcome error)
 			if ended, outcome := c.watchForDeath(ctx, d, &busy); ended {
 				return outcome
 			}
+		case errors.Is(err, errPaused):
+			return c.interrupted(ctx, d, err)
 		case err != nil:
 			c.followLevel(ctx, d, err)
 			class := c.classOf(err)
@@ -139,8 +146,12 @@ func (c *Transactional) attempt(ctx context.Context, b *batch) (done int, err er
 		_ = tx.Rollback(ctx)
 		return 0, err
 	}
+	b.lineage = c.lineage()
 	if done, err = c.handleNew(ctx, b, done, tx); err != nil {
 		return 0, err
+	}
+	if b.lineage == nil && c.lineage() != nil {
+		return 0, errors.Join(errOtherVoice, tx.Rollback(ctx))
 	}
 	failpoint.Hit(failpoint.BeforeCommit)
 	if err := c.commit(ctx, b.all, done, tx); err != nil {
@@ -151,9 +162,12 @@ func (c *Transactional) attempt(ctx context.Context, b *batch) (done int, err er
 	return done, nil
 }
 
-// holdBack keeps new deliveries from running if they may have run before, if it is not their turn, or if they must be
+// holdBack keeps new deliveries from running in a pause, if they may have run before, if it is not their turn, or if they must be
 // marked first.
 func (c *Transactional) holdBack(ctx context.Context, all []*delivery, tx store.Batch) error {
+	if c.turnsBack(all[0]) {
+		return errPaused
+	}
 	if err := c.preventRerun(ctx, all, tx); err != nil {
 		return err
 	}
@@ -289,7 +303,7 @@ func (c *Transactional) handleNew(ctx context.Context, b *batch, through int, tx
 		if d.verdict != dedup.Proceed { // a duplicate among new ones
 			continue
 		}
-		if done > 0 && (time.Since(began) > LongestBatch || bell.Closed(b.ending) || ctx.Err() != nil) {
+		if done > 0 && (time.Since(began) > LongestBatch || bell.Closed(b.ending) || ctx.Err() != nil || c.service.Gate.IsClosed()) {
 			break
 		}
 		if done > 0 {
@@ -306,7 +320,7 @@ func (c *Transactional) handleNew(ctx context.Context, b *batch, through int, tx
 		if len(b.all) > 1 {
 			handlerCtx, over = context.WithCancel(handling) // it ends with its handler, and not with the batch
 		}
-		err = c.within(ctx, handlerCtx, d, tx, d.run)
+		err = c.within(ctx, handlerCtx, d, tx, c.inLineage(b, tx, b.all[done:done+1], d.run))
 		if err == nil {
 			if last, err = tx.Done(d.number); err != nil {
 				_ = tx.Rollback(ctx)

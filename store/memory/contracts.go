@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
 var _ store.Contracts = (*Store)(nil)
@@ -26,15 +28,56 @@ func (s *Store) Contracts(context.Context) (all []store.Contract, err error) {
 
 // SaveContract stores the next revision of a contract; see [store.Contracts].
 func (s *Store) SaveContract(_ context.Context, contract store.Contract) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.saveContract(contract)
+}
+
+func (s *Store) saveContract(contract store.Contract) error {
 	if err := contract.Validate(); err != nil {
 		return fmt.Errorf("save contract: %w", err)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	if s.contracts[contract.Consumer].Revision != contract.Revision-1 {
 		return fmt.Errorf("save contract: %w", store.ErrConflict)
 	}
 	contract.Terms = bytes.Clone(contract.Terms)
 	s.contracts[contract.Consumer] = contract
 	return nil
+}
+
+var _ store.Lifecycle = (*Store)(nil)
+
+// Contract returns one contract; see [store.Lifecycle].
+func (s *Store) Contract(_ context.Context, name string) (store.Contract, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return store.Contract{Consumer: name, Revision: s.contracts[name].Revision, Terms: bytes.Clone(s.contracts[name].Terms)}, nil
+}
+
+// SaveAudited stores the next revision of a contract, with an entry in the audit trail; see [store.Lifecycle].
+func (s *Store) SaveAudited(_ context.Context, contract store.Contract, entry store.TrailEntry) error {
+	if err := rules.CheckAuthor("save contract", entry.Who, entry.Why); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	err := s.saveContract(contract)
+	if err == nil {
+		s.noteRepair(store.RepairEntry{Consumer: entry.Consumer, Verb: entry.Verb, Who: entry.Who, Why: entry.Why})
+	}
+	return err
+}
+
+// PeekClaim reads a claim that has committed; see [store.Lifecycle].
+func (s *Store) PeekClaim(ctx context.Context, asked store.Claim) (held *store.Held, forgotten time.Time, err error) {
+	if _, err := TxFrom(ctx); err != nil {
+		return nil, forgotten, err
+	}
+	s.mu.Lock()
+	if found := s.claims[asked.ID]; found != nil && found.record.Status.Terminal() {
+		held = &store.Held{Record: found.record, Now: s.clock.now()}
+	}
+	s.mu.Unlock()
+	forgotten, err = s.Forgotten(ctx, asked.Consumer)
+	return held, forgotten, err
 }

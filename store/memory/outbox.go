@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/bell"
+	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/internal/rules"
 )
@@ -61,7 +62,7 @@ func (s *Store) Append(ctx context.Context, messages ...store.Message) error {
 	if err != nil {
 		return err
 	}
-	if err := rules.CheckMessages(messages, store.DefaultMaxMessageBytes); err != nil {
+	if err := rules.CheckMessages(messages, store.DefaultMaxMessageBytes); err != nil || rebuild.Mutes(ctx) {
 		return err
 	}
 	return tx.use(func() {

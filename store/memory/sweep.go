@@ -43,7 +43,7 @@ func (s *Store) forgetUntil(order store.SweepOrder) map[rules.Name]time.Time {
 	until := make(map[rules.Name]time.Time, len(w.consumers))
 	all := w.all()
 	for name, one := range w.consumers {
-		if until[name] = one.ForgetUntil(all, order.Outage, now); !order.Dry {
+		if until[name] = one.ForgetUnder(order, all, now); !order.Dry {
 			one.Forgotten = until[name]
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/internal/rules"
@@ -80,7 +81,7 @@ func (s *Store) Append(ctx context.Context, messages ...store.Message) error {
 	if err != nil {
 		return err
 	}
-	if err := rules.CheckMessages(messages, s.config.MaxMessageBytes); err != nil {
+	if err := rules.CheckMessages(messages, s.config.MaxMessageBytes); err != nil || rebuild.Mutes(ctx) {
 		return err
 	}
 	if borrowed {

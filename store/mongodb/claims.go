@@ -298,6 +298,24 @@ func (s *Store) ClaimAlso(ctx context.Context, claim store.Claim) (*store.Held, 
 	return held, nil
 }
 
+// PeekClaim reads a claim beside the transaction that ctx carries; see [store.Lifecycle].
+func (s *Store) PeekClaim(ctx context.Context, claim store.Claim) (held *store.Held, forgotten time.Time, err error) {
+	if _, err := s.memberOf(ctx); err != nil {
+		return nil, forgotten, err
+	}
+	err = s.do(ctx, "read claim", func(ctx context.Context) error {
+		found, err := findOne[claimDoc](ctx, s.c.claims, keyOf(claim))
+		if found != nil {
+			held = found.held(s.clock.Now())
+		}
+		return err
+	})
+	if held == nil && err == nil {
+		forgotten, err = s.Forgotten(ctx, claim.Consumer)
+	}
+	return held, forgotten, err
+}
+
 // findInside looks among the claims that the transaction has.
 func (h *member) findInside(claim dedup.ClaimID) (held *store.Held, has bool) {
 	h.mu.Lock()

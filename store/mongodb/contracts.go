@@ -3,6 +3,7 @@ package mongodb
 import (
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
 
 	"github.com/oncebox/oncebox/store"
@@ -56,25 +57,59 @@ func (s *Store) contracts(ctx context.Context) ([]contractDoc, error) {
 
 func contractID(consumer string) string { return "contract " + consumer }
 
+// Contract returns one contract; see [store.Lifecycle].
+func (s *Store) Contract(ctx context.Context, name string) (store.Contract, error) {
+	found := store.Contract{Consumer: name}
+	err := s.do(ctx, "read contract", func(ctx context.Context) error {
+		doc, err := findOne[contractDoc](ctx, s.c.meta, m{"_id": contractID(name)})
+		if doc != nil {
+			found = store.Contract(*doc)
+		}
+		return err
+	})
+	return found, err
+}
+
 // SaveContract stores the next revision of a contract; see [store.Contracts].
 func (s *Store) SaveContract(ctx context.Context, contract store.Contract) error {
+	return s.saveContract(ctx, contract, func(save func(context.Context) error) error { return s.do(ctx, "save contract", save) })
+}
+
+// SaveAudited stores the next revision of a contract, with an entry in the audit trail; see [store.Lifecycle].
+func (s *Store) SaveAudited(ctx context.Context, contract store.Contract, entry store.TrailEntry) error {
+	if err := rules.CheckAuthor("save contract", entry.Who, entry.Why); err != nil {
+		return err
+	}
+	return s.saveContract(ctx, contract, func(save func(context.Context) error) error {
+		return s.transact(ctx, "save contract", func(ctx context.Context, _ *work) error {
+			if err := save(ctx); err != nil {
+				return err
+			}
+			return s.note(ctx, trailDoc{About: store.AboutClaim, Consumer: entry.Consumer, Verb: entry.Verb, Who: entry.Who, Why: entry.Why})
+		})
+	})
+}
+
+// errOutdated is no conflict of transactions, which would be tried again.
+var errOutdated = errors.New("the contract has another revision")
+
+func (s *Store) saveContract(ctx context.Context, contract store.Contract, within func(save func(context.Context) error) error) error {
 	if err := contract.Validate(); err != nil {
 		return fmt.Errorf("save contract: %w", err)
 	}
-	saved := false
-	err := s.do(ctx, "save contract", func(ctx context.Context) error {
-		if err := s.settleLocking(ctx); err != nil {
-			return err
-		}
+	if err := s.do(ctx, "save contract", s.settleLocking); err != nil {
+		return err
+	}
+	outdated := false
+	err := within(func(ctx context.Context) error {
 		before := m{"_id": contractID(contract.Consumer), "revision": contract.Revision - 1}
 		result, err := s.c.meta.UpdateOne(ctx, before, m{"$set": contractDoc(contract)}, upsert().SetUpsert(contract.Revision == 1))
-		if hasCode(err, codeDuplicateKey) {
-			return nil
+		if outdated = hasCode(err, codeDuplicateKey) || err == nil && result.MatchedCount+result.UpsertedCount == 0; outdated {
+			return errOutdated
 		}
-		saved = err == nil && result.MatchedCount+result.UpsertedCount > 0
 		return err
 	})
-	if err == nil && !saved {
+	if outdated {
 		return fmt.Errorf("save contract: %w", store.ErrConflict)
 	}
 	return err

@@ -133,6 +133,7 @@ var _ interface {
 	store.ReportFinder
 	store.Retiring
 	store.ConsumerRetiring
+	store.Lifecycle
 	store.Checking
 	store.Advising
 	store.Probing

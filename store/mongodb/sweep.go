@@ -127,7 +127,7 @@ func (w *sweep) forget(ctx context.Context) (consumers []rules.Consumer, reports
 		return nil, nil, err
 	}
 	for i, one := range consumers {
-		until := one.ForgetUntil(reports, w.order.Outage, w.now)
+		until := one.ForgetUnder(w.order, reports, w.now)
 		if !w.order.Dry && until.After(one.Forgotten) {
 			same := consumerID(one.Consumer)
 			same["retention"] = one.Retention

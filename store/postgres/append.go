@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/relay"
@@ -189,7 +190,7 @@ type txAppender struct {
 }
 
 func (a txAppender) Append(ctx context.Context, messages ...store.Message) error {
-	if err := a.ledger.checkMessages(messages); err != nil || len(messages) == 0 {
+	if err := a.ledger.checkMessages(messages); err != nil || len(messages) == 0 || rebuild.Mutes(ctx) {
 		return err
 	}
 	if handlers, ok := a.tx.(*managedTx); ok {
@@ -232,7 +233,7 @@ func (s *SQLStore) Append(ctx context.Context, messages ...store.Message) error 
 	if !ok {
 		return store.ErrNoTx
 	}
-	if err := s.checkMessages(messages); err != nil {
+	if err := s.checkMessages(messages); err != nil || rebuild.Mutes(ctx) {
 		return err
 	}
 	tx.used.Store(true)
@@ -261,7 +262,7 @@ func (a sqlTxAppender) Append(ctx context.Context, messages ...store.Message) er
 	if ctx, is := handlersContext(ctx, a.tx); is {
 		return a.store.Append(ctx, messages...)
 	}
-	if err := a.store.checkMessages(messages); err != nil {
+	if err := a.store.checkMessages(messages); err != nil || rebuild.Mutes(ctx) {
 		return err
 	}
 	return a.store.appendNow(ctx, a.tx, withIDs(messages))

@@ -73,3 +73,46 @@ func (l *ledger) forgotten(ctx context.Context, on db.Session, consumer store.Co
 	}
 	return cutoffs{db.OrZero(forgotten), db.OrZero(distrusted)}, db.Unavailable("read what was forgotten", err)
 }
+
+// PeekClaim reads a claim in the transaction that ctx carries; see [store.Lifecycle].
+func (s *Store) PeekClaim(ctx context.Context, claim store.Claim) (held *store.Held, forgotten time.Time, err error) {
+	tx, ok := ctx.Value(txKey{}).(*managedTx)
+	if !ok {
+		return nil, forgotten, store.ErrNoTx
+	}
+	root := tx.root()
+	err = root.ask(func() error {
+		if err := root.sendQueued(ctx); err != nil {
+			return err
+		}
+		return root.asStore(ctx, func() (err error) {
+			held, forgotten, err = s.peekClaim(ctx, db.PgxSession{On: root.inner}, claim)
+			return err
+		})
+	})
+	return held, forgotten, err
+}
+
+// PeekClaim reads a claim in the transaction that ctx carries; see [store.Lifecycle].
+func (s *SQLStore) PeekClaim(ctx context.Context, claim store.Claim) (held *store.Held, forgotten time.Time, err error) {
+	tx, ok := ctx.Value(sqlTxKey{}).(*handlerTx)
+	if !ok {
+		return nil, forgotten, store.ErrNoTx
+	}
+	tx.mu.Lock()
+	defer tx.mu.Unlock()
+	err = tx.roles.asStore(ctx, tx, func() (err error) {
+		held, forgotten, err = s.peekClaim(ctx, db.SQLSession{On: tx.Tx}, claim)
+		return err
+	})
+	return held, forgotten, err
+}
+
+func (l *ledger) peekClaim(ctx context.Context, on db.Session, claim store.Claim) (*store.Held, time.Time, error) {
+	held, err := l.readHeldClaim(ctx, on, claim)
+	if err != nil || held.Record.Status.Terminal() {
+		return held, time.Time{}, db.Unavailable("read claim", err)
+	}
+	until, err := l.forgotten(ctx, on, claim.Consumer)
+	return nil, until.forgotten, err
+}

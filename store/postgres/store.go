@@ -171,6 +171,7 @@ type ports interface {
 	store.Drops
 	store.Contracts
 	store.ConsumerRetiring
+	store.Lifecycle
 	store.Staleness
 	store.DeferralReader
 }

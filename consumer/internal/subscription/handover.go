@@ -65,6 +65,11 @@ func (h *Handover[M]) Deliver(ctx, stopping, patience context.Context, all []M) 
 		ctx = wiring.With(ctx, &h.Output.wiring)
 	}
 	for goOn := true; goOn && len(all) > 0; {
+		if h.Output.gate.IsClosed() {
+			next.giveBack()
+			next = nil
+			h.Output.gate.AwaitOpen(stopping)
+		}
 		some := all[:min(most, h.Room(), len(all))]
 		if alone >= 0 {
 			some = some[:min(max(alone, 1), len(some))]
@@ -132,7 +137,8 @@ func (h *Handover[M]) one(ctx, stopping, patience context.Context, first *letter
 		note.Tell(feedback.Neutral)
 		return h.Settle(all[0], instead, away), nil
 	}
-	var mu sync.Mutex // guards next and over: a handler may outlive its subscription
+	h.Output.gate.AwaitOpen(stopping) // its turn may have taken long
+	var mu sync.Mutex                 // guards next and over: a handler may outlive its subscription
 	over := false
 	if len(all) > 1 && h.Output.takesSingly(h.Batch) { // otherwise the next one is batched
 		consumer.WithNext(first.msg, func() *message.Message {

@@ -41,11 +41,15 @@ type Output struct {
 	singly    atomic.Int64 // batching is suspended until then, in Unix nanoseconds
 	hanging   hanging
 	brake     *feedback.Brake
+	gate      *feedback.Gate
 	alone     sync.Once // logs that the handler takes no batches
 }
 
 // Brake returns one for [Handover].Brake if the subscription is a service's, and has none from its deferral. Otherwise it returns nil.
 func (o *Output) Brake() *feedback.Brake { return o.brake }
+
+// Gate returns that of the consumer, or nil. A [Handover] waits at it by itself.
+func (o *Output) Gate() *feedback.Gate { return o.gate }
 
 // roomFor returns how many messages the handler takes at once, from 1 to batch.
 func (o *Output) roomFor(batch int) int {

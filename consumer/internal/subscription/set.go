@@ -54,7 +54,7 @@ func (s *Set) Start(ctx context.Context, open Open) (<-chan *message.Message, er
 		case <-opening.Done():
 		}
 	})
-	output := &Output{messages: make(chan *message.Message), abandoned: &s.abandoned}
+	output := &Output{messages: make(chan *message.Message), abandoned: &s.abandoned, gate: feedback.SubscriptionOf(ctx).Gate}
 	if told := feedback.SubscriptionOf(ctx); told.InService && told.Brake == nil {
 		output.brake = new(feedback.Brake)
 	}

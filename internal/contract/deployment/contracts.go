@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
@@ -19,6 +20,7 @@ import (
 type contracts struct {
 	byName    map[string]*contract.Contract
 	revisions map[string]int64
+	outsets   map[string]*outset
 	// reports has the last of each consumer, and observers the last in observe mode, if reports were read.
 	reports, observers map[string]store.Reported
 	// unkept is why the store keeps no contracts, or nil. They are then made of the last day's reports.
@@ -38,7 +40,7 @@ var errNoContracts = errors.New("the store has no contracts (store.Contracts): a
 func readContracts(ctx context.Context, st Store, withReports bool) (all contracts, err error) {
 	all = contracts{
 		byName: make(map[string]*contract.Contract), revisions: make(map[string]int64), unkept: errNoContracts,
-		reports: make(map[string]store.Reported), observers: make(map[string]store.Reported),
+		reports: make(map[string]store.Reported), observers: make(map[string]store.Reported), outsets: make(map[string]*outset),
 	}
 	var stored []store.Contract
 	if keeper, can := st.(store.Contracts); can {
@@ -47,7 +49,12 @@ func readContracts(ctx context.Context, st Store, withReports bool) (all contrac
 		}
 	}
 	for _, one := range stored {
-		if err := json.Unmarshal(one.Terms, all.of(one.Consumer)); err != nil {
+		var into any = all.of(one.Consumer)
+		if name, is := strings.CutPrefix(one.Consumer, outsetPrefix); is {
+			all.outsets[name] = new(outset)
+			into = all.outsets[name]
+		}
+		if err := json.Unmarshal(one.Terms, into); err != nil {
 			return all, fmt.Errorf("%s: its stored contract is damaged: %w", mistake.Consumer(one.Consumer), err)
 		}
 		all.revisions[one.Consumer] = one.Revision

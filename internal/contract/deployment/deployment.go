@@ -1,17 +1,22 @@
 // Package deployment holds a running service to the contracts of its consumers, which outlive it. Package contract has the rules.
 //
-// A service calls [Deployment.Check] before it builds its consumers, and [Deployment.SignAll] before their first message. While
-// it runs, [Deployment.Renew] gives signs of life, and its dispatchers learn what other deployments handle.
+// A service calls [Deployment.Check] before it builds its consumers, and [Deployment.Begin] and [Deployment.SignAll] before their first message.
+// While it runs, [Deployment.Follow] obeys pauses, [Deployment.Renew] gives signs of life, and its dispatchers learn what other deployments handle.
 package deployment
 
 import (
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/horizon"
+	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/internal/payload"
+	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -37,7 +42,9 @@ type Deployment struct {
 	Firsts <-chan struct{}
 	Logger *slog.Logger
 
-	peers peers
+	peers   peers
+	follows bool // pauses and rebuilds
+	faults  logs.Tally
 }
 
 // Consumer is a consumer as this process runs it.
@@ -57,7 +64,15 @@ type Consumer struct {
 	// UnlessLenient is a mistake that release a31056e4 has let pass, or nil.
 	UnlessLenient error
 
-	began contract.Reading // the rules under which it began, once it has signed
+	// Outset is how it is to begin if it is new. Position is where its group does, once that is decided.
+	Outset   Outset
+	Position horizon.Position
+	// Gate and Lineage are for its subscriber and its engine. Gate is required.
+	Gate    *feedback.Gate
+	Lineage atomic.Pointer[rebuild.Lineage]
+
+	backlog horizon.Backlog
+	began   contract.Reading // the rules under which it began, once it has signed
 }
 
 // named returns the consumer of that name, or nil.

@@ -93,6 +93,10 @@ func (r *Deployment) renew(ctx context.Context, all contracts, now time.Time) er
 		for _, topic := range c.Renew(w.Terms, now) {
 			w.Logger.WarnContext(ctx, "the consumer's last deployment on another topic has ended: what is left there is not handled", "consumer", w.Name, "topic", topic)
 		}
+		own := &c.Deployments[c.Find(w.Terms)]
+		if !own.Pauses { // release e0af4f26 has saved it, or a restore has lost it
+			own.Pauses, own.Backlog = r.follows, w.backlog
+		}
 	})
 	for _, name := range slices.Sorted(maps.Keys(all.byName)) {
 		if err == nil && r.named(name) == nil {

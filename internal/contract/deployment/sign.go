@@ -36,7 +36,9 @@ func (r *Deployment) compare(ctx context.Context, all contracts, d *Consumer, no
 	verdict = own.Compare(start)
 	_, observes := all.observers[name]
 	start.Accepts = start.Accepts || own.Last() == nil && (observes || began == contract.Lenient && all.unkept == nil) // it is not new
-	own.CompareTopic(&verdict, name, start, r.neighbours(all, name))
+	if d.Outset.Rebuilds == "" || own.Last() != nil {                                                                  // a new rebuild is meant to handle everything again
+		own.CompareTopic(&verdict, name, start, r.neighbours(all, name))
+	}
 	if d.UnlessLenient != nil && start.Lenient {
 		verdict.Warnings = append(verdict.Warnings, d.UnlessLenient)
 	} else if d.UnlessLenient != nil {
@@ -184,7 +186,7 @@ func (r *Deployment) enter(c *contract.Contract, d *Consumer, began contract.Rea
 		return
 	}
 	own.See(now)
-	own.With = nil
+	own.With, own.Pauses, own.Backlog = nil, r.follows, d.backlog
 	for _, other := range r.Consumers {
 		if other.Name != d.Name {
 			own.With = append(own.With, other.Name)

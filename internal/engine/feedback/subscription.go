@@ -1,6 +1,10 @@
 package feedback
 
-import "context"
+import (
+	"context"
+
+	"github.com/oncebox/oncebox/internal/horizon"
+)
 
 // Subscription is what a consumer's side tells a subscriber when it subscribes. The zero value says nothing.
 type Subscription struct {
@@ -14,6 +18,10 @@ type Subscription struct {
 	SameGroup bool
 	// Strict means that the consumer must not read without the order on which it relies.
 	Strict bool
+	// Gate is nil outside a service.
+	Gate *Gate
+	// Position is where the group begins if the broker does not know it.
+	Position horizon.Position
 }
 
 // Watch calls read with the index of each message, in any order. unread has an entry for each message: nil, or why it was

@@ -13,7 +13,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Config is what a [Retrier] needs. All fields are required.
+// Config is what a [Retrier] needs. All fields but Gate are required.
 type Config struct {
 	Store store.Deferring
 	Of    store.Retrier
@@ -24,6 +24,8 @@ type Config struct {
 	// Brake is that of the subscription, and Interval returns its pace.
 	Brake    *feedback.Brake
 	Interval func() time.Duration
+	// Gate is closed while nothing is to be taken.
+	Gate *feedback.Gate
 	// Deliver blocks until a message has an answer, or is waited for no longer.
 	Deliver func(due store.Due) Answer
 	// Told is given the result of each look at the store.
@@ -208,7 +210,7 @@ const shortestPause = 5 * time.Millisecond
 // take takes as many due messages as may start now.
 func (r *Retrier) take(ctx context.Context) ([]store.Due, error) {
 	free, brake := r.config.Concurrency-int(r.busy.Load()), r.config.Brake
-	if free == 0 { // the end of a delivery wakes it
+	if free == 0 || r.config.Gate.IsClosed() { // the end of a delivery wakes it, or the next poll
 		return nil, nil
 	}
 	if left := brake.Ask(feedback.Retry, r.config.Interval()); left > 0 {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/store"
@@ -47,6 +48,14 @@ func (c Consumer) ForgetUntil(all Reports, outage time.Duration, now time.Time) 
 		return due
 	}
 	return c.Forgotten
+}
+
+// ForgetUnder is ForgetUntil, unless the order spares the consumer.
+func (c Consumer) ForgetUnder(order store.SweepOrder, all Reports, now time.Time) time.Time {
+	if slices.Contains(strings.Split(order.Spare, "\n"), c.Name) {
+		return c.Forgotten
+	}
+	return c.ForgetUntil(all, order.Outage, now)
 }
 
 // State returns what the reports say of the consumer. Of its current processes, the one that lags most counts.

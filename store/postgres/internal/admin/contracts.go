@@ -23,6 +23,17 @@ func (s *Store) Contracts(ctx context.Context) (all []store.Contract, err error)
 	return all, db.Unavailable("list contracts", err)
 }
 
+const readContract = `SELECT revision, terms FROM oncebox.consumer_contract WHERE name = $1`
+
+// Contract returns one contract; see [store.Lifecycle]. It needs schema version 12.
+func (s *Store) Contract(ctx context.Context, name string) (store.Contract, error) {
+	found := store.Contract{Consumer: name}
+	err := s.db.Query(ctx, func(on db.Session) error {
+		return on.Rows(ctx, s.db.In(readContract), []any{name}, func(scan func(...any) error) error { return scan(&found.Revision, &found.Terms) })
+	})
+	return found, db.Unavailable("read contract", err)
+}
+
 const insertContract = `
 INSERT INTO oncebox.consumer_contract (name, revision, terms)
 VALUES ($1, $2, $3)
@@ -37,6 +48,27 @@ RETURNING revision`
 
 // SaveContract stores the next revision of a contract; see [store.Contracts]. It needs schema version 12.
 func (s *Store) SaveContract(ctx context.Context, contract store.Contract) error {
+	return s.saveContract(ctx, contract, "%s")
+}
+
+// audited stands around the save of a contract. Like noteRetirement, it has a detail, which names a consumer that was never registered.
+const audited = `
+WITH saved AS (%s)
+INSERT INTO oncebox.claim_audit (at, consumer, verb, who, why)
+SELECT oncebox.clock(), coalesce(known.id, 0), $5::text || CASE WHEN known.id IS NULL THEN chr(9) || $4::text ELSE '' END, $6, $7
+FROM saved
+LEFT JOIN oncebox.consumer AS known ON known.name = $4::text AND NOT known.shadow
+RETURNING consumer`
+
+// SaveAudited stores the next revision of a contract, with an entry in the audit trail; see [store.Lifecycle].
+func (s *Store) SaveAudited(ctx context.Context, contract store.Contract, entry store.TrailEntry) error {
+	if err := (store.Order{Who: entry.Who, Why: entry.Why}).Validate(); err != nil {
+		return fmt.Errorf("save contract: %w", err)
+	}
+	return s.saveContract(ctx, contract, audited, entry.Consumer, entry.Verb, entry.Who, entry.Why)
+}
+
+func (s *Store) saveContract(ctx context.Context, contract store.Contract, around string, more ...any) error {
 	if err := contract.Validate(); err != nil {
 		return fmt.Errorf("save contract: %w", err)
 	}
@@ -44,7 +76,8 @@ func (s *Store) SaveContract(ctx context.Context, contract store.Contract) error
 	if contract.Revision == 1 {
 		sql = insertContract
 	}
-	err := s.db.Pipeline(ctx, db.Call{SQL: s.db.In(sql), Args: []any{contract.Consumer, contract.Revision, contract.Terms}, Each: db.NoteRow(&saved)})
+	args := append([]any{contract.Consumer, contract.Revision, contract.Terms}, more...)
+	err := s.db.Pipeline(ctx, db.Call{SQL: s.db.In(fmt.Sprintf(around, sql)), Args: args, Each: db.NoteRow(&saved)})
 	if err == nil && !saved {
 		return fmt.Errorf("save contract: %w", store.ErrConflict)
 	}

@@ -106,7 +106,7 @@ func (s *Store) countDoomed(ctx context.Context, order store.SweepOrder) (doomed
 		if _, err := s.db.HasFlow(ctx, on); err != nil {
 			return err
 		}
-		if err := db.Run(ctx, on, db.Unhurried, setClock(order)); err != nil {
+		if err := db.Run(ctx, on, db.Unhurried, setOrder(order)); err != nil {
 			return err
 		}
 		for _, one := range s.ready().parts[order.Part] {

@@ -42,18 +42,18 @@ func (s *Store) ready() *statements {
 // sweepClock is the sweeper's clock, or NULL if it was not given. soberNow is the earlier of it and the database's
 // clock, and latestNow the later. Otherwise a server whose clock briefly ran ahead would delete everything.
 const (
-	setSweepClock = `SELECT set_config('oncebox_sweep.clock', $1, true)`
+	setSweepOrder = `SELECT set_config('oncebox_sweep.clock', $1, true), set_config('oncebox_sweep.spare', $2, true)`
 	sweepClock    = `nullif(current_setting('oncebox_sweep.clock', true), '')::timestamptz`
 	soberNow      = `(SELECT least(oncebox.clock(), ` + sweepClock + `))`
 	latestNow     = `(SELECT greatest(oncebox.clock(), ` + sweepClock + `))`
 )
 
-func setClock(order store.SweepOrder) db.Call {
+func setOrder(order store.SweepOrder) db.Call {
 	clock := ""
 	if !order.Clock.IsZero() {
 		clock = order.Clock.UTC().Format(time.RFC3339Nano)
 	}
-	return db.Call{SQL: setSweepClock, Args: []any{clock}, Each: db.SkipRow}
+	return db.Call{SQL: setSweepOrder, Args: []any{clock, order.Spare}, Each: db.SkipRow}
 }
 
 // dueClaims returns the time up to which each consumer's claims may be deleted. Retention is measured
@@ -62,7 +62,8 @@ func setClock(order store.SweepOrder) db.Call {
 // may be down. Reports dated in the future come from a wrong clock, and are ignored.
 const dueClaims = `
 SELECT consumer.id, consumer.retention,
-       greatest(least(coalesce(progress.at, '-infinity'), ` + soberNow + `), ` + soberNow + ` - make_interval(secs => $outage)) - consumer.retention AS until
+       CASE WHEN consumer.name = ANY (string_to_array(current_setting('oncebox_sweep.spare', true), chr(10))) THEN '-infinity' ELSE
+       greatest(least(coalesce(progress.at, '-infinity'), ` + soberNow + `), ` + soberNow + ` - make_interval(secs => $outage)) - consumer.retention END AS until
 FROM oncebox.consumer
 LEFT JOIN (
   SELECT report.consumer, min(report.progress) AS at
@@ -116,7 +117,7 @@ func (s *Store) Sweep(ctx context.Context, order store.SweepOrder) (done store.S
 		done.Done = true
 		return done, db.Unavailable("sweep", err)
 	}
-	err = s.db.Pipeline(ctx, db.Unhurried, setClock(order), db.Call{SQL: s.ready().repair}, db.Call{SQL: s.ready().raise, Args: []any{db.Seconds(order.Outage)}})
+	err = s.db.Pipeline(ctx, db.Unhurried, setOrder(order), db.Call{SQL: s.ready().repair}, db.Call{SQL: s.ready().raise, Args: []any{db.Seconds(order.Outage)}})
 	if err == nil {
 		err = s.db.Transaction(ctx, func(on db.Session) error { return s.sweepPiece(ctx, on, order, &done) })
 	}
@@ -133,7 +134,7 @@ func (s *Store) sweepPiece(ctx context.Context, on db.Session, order store.Sweep
 	if _, err := s.db.HasFlow(ctx, on); err != nil {
 		return err
 	}
-	if err := db.Run(ctx, on, db.Unhurried, setClock(order)); err != nil {
+	if err := db.Run(ctx, on, db.Unhurried, setOrder(order)); err != nil {
 		return err
 	}
 	err := on.Row(ctx, s.ready().lockPart, []any{string(order.Part)}, &position, &set, &set, &set)

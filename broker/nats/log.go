@@ -1,0 +1,68 @@
+package nats
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/oncebox/oncebox/internal/horizon"
+)
+
+// Backlog reads the limits of the stream; see [horizon.Pausable].
+func (c *connection) Backlog(ctx context.Context, topic string) horizon.Backlog {
+	stream, err := c.streamOf(ctx, topic)
+	if errors.Is(err, errNoStream) {
+		return horizon.Backlog{Keeps: createdKeeps}
+	} else if err != nil {
+		return horizon.Backlog{Limit: "the stream's limits"}
+	}
+	config := stream.CachedInfo().Config
+	found := horizon.Backlog{Keeps: config.MaxAge}
+	if config.Discard == jetstream.DiscardOld && max(config.MaxMsgs, config.MaxBytes) > 0 || config.MaxMsgsPerSubject > 0 && !config.DiscardNewPerSubject {
+		found.Limit = "the stream's limit of messages or bytes"
+	}
+	return found
+}
+
+// Position takes the end from the stream, and not from this machine's clock; see [horizon.Log].
+func (c *connection) Position(ctx context.Context, group, topic string, from time.Time) (at horizon.Position, err error) {
+	stream, err := c.streamOf(ctx, topic)
+	if errors.Is(err, errNoStream) {
+		return at, nil
+	} else if err != nil {
+		return at, err
+	}
+	about := stream.CachedInfo()
+	if about.Config.Retention != jetstream.LimitsPolicy {
+		return at, horizon.ErrNoLog
+	}
+	if _, err := stream.Consumer(ctx, group); !errors.Is(err, jetstream.ErrConsumerNotFound) {
+		return at, cmp.Or(err, horizon.ErrHasPosition)
+	}
+	switch state := about.State; {
+	case state.Msgs == 0:
+	case from.IsZero(), from.After(state.LastTime):
+		at.Time = state.LastTime.Add(time.Nanosecond)
+	case from.After(state.FirstTime):
+		at.Time = from
+	}
+	return at, nil
+}
+
+// Lost can't tell of which subjects the deleted messages were; see [horizon.Log].
+func (c *connection) Lost(ctx context.Context, topic string) (string, error) {
+	stream, err := c.streamOf(ctx, topic)
+	if errors.Is(err, errNoStream) {
+		return "", nil
+	} else if err != nil {
+		return "", err
+	}
+	if state := stream.CachedInfo().State; state.Msgs < state.LastSeq {
+		return fmt.Sprintf("its stream still holds %d of %d messages", state.Msgs, state.LastSeq), nil
+	}
+	return "", nil
+}

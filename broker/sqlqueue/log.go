@@ -1,0 +1,94 @@
+package sqlqueue
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/oncebox/oncebox/internal/horizon"
+	"github.com/oncebox/oncebox/internal/pgshared/streams"
+)
+
+// Backlog has no limit, since the sweeper keeps the rows that a group has not read; see [horizon.Pausable].
+func (*connection) Backlog(context.Context, string) horizon.Backlog { return horizon.Backlog{} }
+
+// lastSkipped finds the last row that precedes both all from the time $1 on, and all that open transactions may still write.
+const lastSkipped = `
+WITH bound AS (
+  (SELECT transaction_id, "offset" FROM {messages} WHERE $1::timestamptz IS NOT NULL AND created_at >= $1::timestamptz ORDER BY 1, 2 LIMIT 1)
+  UNION ALL SELECT coalesce((` + streams.OldestWriter + `), pg_snapshot_xmax(pg_current_snapshot())), 0
+  ORDER BY 1, 2 LIMIT 1
+)
+SELECT skipped.transaction_id::text, "offset" FROM {messages} AS skipped
+WHERE (transaction_id, "offset") < ((SELECT transaction_id FROM bound), (SELECT "offset" FROM bound))
+ORDER BY skipped.transaction_id DESC, "offset" DESC LIMIT 1`
+
+// Position is never beyond an open transaction; see [horizon.Log].
+func (c *connection) Position(ctx context.Context, group, topic string, from time.Time) (at horizon.Position, err error) {
+	found, err := c.shapeOf(ctx, topic)
+	if errors.Is(err, errMissing) {
+		return at, nil
+	} else if err != nil || !found.stream {
+		return at, cmp.Or(err, horizon.ErrNoLog)
+	}
+	if has, err := c.hasGroup(ctx, found.table, group, topic); has || err != nil {
+		return at, cmp.Or(err, horizon.ErrHasPosition)
+	}
+	var since *time.Time
+	if !from.IsZero() {
+		since = &from
+	}
+	var offset int64
+	switch err := c.config.Pool.QueryRow(ctx, strings.ReplaceAll(lastSkipped, "{messages}", found.table), since).Scan(&at.Within, &offset); {
+	case err == nil:
+		at.Offsets = map[int32]int64{0: offset}
+	case !errors.Is(err, pgx.ErrNoRows):
+		return at, fmt.Errorf("find the position: %w", err)
+	}
+	return at, nil
+}
+
+// findBeside returns the quoted name of the table $2 in the schema of $1, or "".
+const findBeside = `SELECT coalesce(to_regclass(format('%s.%I', relnamespace::regnamespace, $2::text))::text, '') FROM pg_class WHERE oid = to_regclass($1::text)`
+
+func (c *connection) hasGroup(ctx context.Context, table, group, topic string) (has bool, err error) {
+	offsets := "watermill_offsets_" + topic
+	if c.config.Tables != nil {
+		_, offsets = c.config.Tables(topic)
+	}
+	if err = c.config.Pool.QueryRow(ctx, findBeside, table, offsets).Scan(&offsets); err == nil && offsets != "" {
+		err = c.config.Pool.QueryRow(ctx, `SELECT EXISTS (SELECT FROM `+offsets+` WHERE consumer_group = $1)`, group).Scan(&has)
+	}
+	if err != nil {
+		return false, fmt.Errorf("look up the group: %w", err)
+	}
+	return has, nil
+}
+
+// firstOffset returns that of the oldest row, or else of the next. Rows are deleted in the order of the key.
+const firstOffset = `
+SELECT coalesce(
+  (SELECT min("offset") FROM (SELECT "offset" FROM {messages} ORDER BY transaction_id, "offset" LIMIT 10000) AS oldest),
+  (SELECT last_value + 1 FROM pg_sequences WHERE format('%I.%I', schemaname, sequencename) = pg_get_serial_sequence($1::text, 'offset')),
+  pg_stat_get_tuples_deleted(to_regclass($1::text)) + 1)`
+
+// Lost also counts a first row that was rolled back; see [horizon.Log].
+func (c *connection) Lost(ctx context.Context, topic string) (string, error) {
+	var first int64
+	found, err := c.shapeOf(ctx, topic)
+	if err == nil {
+		err = c.config.Pool.QueryRow(ctx, strings.ReplaceAll(firstOffset, "{messages}", found.table), found.table).Scan(&first)
+	}
+	switch {
+	case err != nil && !errors.Is(err, errMissing):
+		return "", fmt.Errorf("look for the topic's beginning: %w", err)
+	case first > 1:
+		return fmt.Sprintf("its rows begin at offset %d", first), nil
+	}
+	return "", nil
+}

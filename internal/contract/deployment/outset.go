@@ -1,0 +1,187 @@
+package deployment
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/horizon"
+	"github.com/oncebox/oncebox/internal/lifecycle"
+	"github.com/oncebox/oncebox/internal/rebuild"
+	"github.com/oncebox/oncebox/internal/text/mistake"
+	"github.com/oncebox/oncebox/store"
+)
+
+// Where a new consumer begins is decided once, by its first process, and stored before that signs or subscribes.
+
+// Outset is how a program wants a new consumer to begin. Its fields are as in oncebox.Settings.
+type Outset struct {
+	StartNow  bool
+	StartAt   time.Time
+	Rebuilds  string
+	Republish bool
+}
+
+// Setting names the field that asks for something, or returns "" if none does.
+func (o Outset) Setting() string {
+	switch {
+	case o.Rebuilds != "":
+		return "Rebuilds"
+	case o.StartNow:
+		return "StartNow"
+	case !o.StartAt.IsZero():
+		return "StartAt"
+	}
+	return ""
+}
+
+// outsetPrefix precedes the consumer's name in that of its record among the contracts.
+const outsetPrefix = " outset "
+
+// outset is how a consumer has begun.
+//
+// Invariant: it is stored in JSON, and none of its own members is called like one of a contract.
+type outset struct {
+	Broker   string           `json:"broker"`
+	Topic    string           `json:"topic"`
+	Position horizon.Position `json:"position,omitzero"`
+	// From is roughly the time of that position, and Decided when it was stored.
+	From    time.Time `json:"from,omitzero"`
+	Decided time.Time `json:"decided"`
+	// Lineage is nil unless it is a rebuild.
+	Lineage *rebuild.Lineage `json:"lineage,omitempty"`
+}
+
+// Begin sets the Position, Gate and Lineage of each consumer. Call it before SignAll. connection is that of the broker, or nil if nothing
+// runs between messages. A new rebuild waits here until running processes know of it.
+func (r *Deployment) Begin(ctx context.Context, connection any) error {
+	if len(r.Consumers) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout+lifecycle.ObeyedWithin)
+	defer cancel()
+	all, now, err := r.settleOutsets(ctx, connection)
+	role := lifecycle.RoleOf(r.Store)
+	if err != nil || role == nil || all.unkept != nil {
+		return err
+	}
+	state, err := lifecycle.Change(ctx, role, func(s lifecycle.State) { r.enterRebuilds(s, all, now) }, role.SaveContract)
+	if err != nil {
+		return mistake.Within("database", err)
+	}
+	broker, can := connection.(horizon.Pausable)
+	if r.follows = can; !can {
+		return r.refusePaused(state)
+	}
+	r.obey(ctx, state)
+	var wait time.Duration
+	for _, one := range r.Consumers {
+		asking, cancel := context.WithTimeout(ctx, noticeWithin)
+		one.backlog = broker.Backlog(asking, one.Terms.Topic)
+		cancel()
+		if own, is := state.Rebuilds[one.Name]; is {
+			wait = max(wait, lifecycle.ObeyedWithin-max(now.Sub(own.Joined), 0))
+		}
+	}
+	deadline.Sleep(ctx, wait)
+	return nil
+}
+
+// settleOutsets returns the contracts with the outset of each consumer that asks for one.
+func (r *Deployment) settleOutsets(ctx context.Context, connection any) (all contracts, now time.Time, err error) {
+	if all, now, err = readAt(ctx, r.Store, true); err != nil {
+		return all, now, mistake.Within("database", err)
+	}
+	var wrong []error
+	for _, one := range r.Consumers {
+		err := r.decideOutset(ctx, all, one, connection, now)
+		if errors.Is(err, store.ErrConflict) || errors.Is(err, horizon.ErrHasPosition) { // another process may have been faster
+			if fresh, failed := readContracts(ctx, r.Store, false); failed == nil && fresh.outsets[one.Name] != nil {
+				all.outsets[one.Name], err = fresh.outsets[one.Name], nil
+			}
+		}
+		if stored := all.outsets[one.Name]; stored != nil && stored.isIn(one.Terms) {
+			one.Position = stored.Position
+		}
+		wrong = append(wrong, mistake.Within(mistake.Consumer(one.Name), mistake.Within(one.Outset.Setting(), err)))
+	}
+	return all, now, errors.Join(wrong...)
+}
+
+var errNoLog = errors.New("this broker keeps no log of what was read, as Kafka, NATS and Postgres do: a new queue gets only new messages")
+
+// decideOutset stores the outset of a consumer, if it is new and asks for one.
+func (r *Deployment) decideOutset(ctx context.Context, all contracts, d *Consumer, connection any, now time.Time) (err error) {
+	asked, stored := d.Outset, all.outsets[d.Name]
+	log, hasLog := connection.(horizon.Log)
+	keeper, _ := r.Store.(store.Contracts)
+	_, observed := all.observers[d.Name]
+	hasRun := stored != nil || observed || all.of(d.Name).Last() != nil || all.of(d.Name).IsSigned()
+	switch {
+	case asked.Setting() == "":
+		return nil
+	case !hasLog:
+		return errNoLog
+	case all.unkept != nil:
+		return fmt.Errorf("can't be stored: %w", all.unkept)
+	case asked.Rebuilds != "" && hasRun && (stored == nil || stored.Lineage == nil || stored.Lineage.Earlier[0] != asked.Rebuilds):
+		return errors.New("this consumer has run before, and would skip the messages that it has claims for: give the rebuild a new name")
+	case hasRun && (stored == nil || !stored.isIn(d.Terms) || !asked.StartAt.IsZero() && !asked.StartAt.Equal(stored.From)):
+		d.tellIgnored(ctx, "it has run before")
+		return nil
+	case hasRun:
+		return nil
+	case asked.StartAt.After(now.Add(time.Minute)):
+		return errors.New("StartAt is in the future")
+	}
+	made := &outset{Broker: d.Terms.Broker, Topic: d.Terms.Topic, From: asked.StartAt, Decided: now}
+	if asked.StartNow {
+		made.From = now
+	}
+	made.Position, err = log.Position(ctx, d.Terms.Group, made.Topic, asked.StartAt)
+	keeps := errors.Is(err, horizon.ErrHasPosition)
+	switch {
+	case keeps && asked.Rebuilds != "":
+		return fmt.Errorf("%w, and would skip messages: Configure a new Group", err)
+	case keeps:
+		made.From, err = time.Time{}, nil
+	case err == nil && asked.Rebuilds != "":
+		err = r.planRebuild(ctx, all, d, log, made)
+	}
+	if err != nil {
+		return err
+	}
+	terms, err := json.Marshal(made)
+	if err == nil {
+		err = keeper.SaveContract(ctx, store.Contract{Consumer: outsetPrefix + d.Name, Revision: 1, Terms: terms})
+	}
+	if err != nil {
+		return err
+	}
+	if all.outsets[d.Name] = made; keeps {
+		d.tellIgnored(ctx, horizon.ErrHasPosition.Error())
+	} else {
+		d.Logger.InfoContext(ctx, "new consumer has stored where it begins", "consumer", d.Name, "from", made.fromText(), "rebuilds", cmp.Or(asked.Rebuilds, "nothing"))
+	}
+	return nil
+}
+
+func (o *outset) isIn(terms contract.Terms) bool {
+	return terms.ReadsAs(contract.Terms{Broker: o.Broker, Topic: o.Topic})
+}
+
+func (o *outset) fromText() string {
+	if o.From.IsZero() {
+		return "the start of its topic"
+	}
+	return o.From.UTC().Format(time.RFC3339)
+}
+
+func (c *Consumer) tellIgnored(ctx context.Context, why string) {
+	c.Logger.WarnContext(ctx, "StartNow and StartAt are only for a new consumer: this one goes on where its group is", "consumer", c.Name, "why", why)
+}

@@ -1,0 +1,126 @@
+package deployment
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/horizon"
+	"github.com/oncebox/oncebox/internal/lifecycle"
+	"github.com/oncebox/oncebox/internal/rebuild"
+	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/internal/text/mistake"
+	"github.com/oncebox/oncebox/store"
+)
+
+// A rebuild is a new consumer, so its claims, versions, lanes and group are its own. It shares only its events with the earlier one.
+
+// planRebuild completes the outset of a rebuild, or refuses it.
+func (r *Deployment) planRebuild(ctx context.Context, all contracts, d *Consumer, log horizon.Log, made *outset) error {
+	name := d.Outset.Rebuilds
+	earlier := all.of(name)
+	switch last, beside := earlier.Last(), r.named(name); {
+	case last == nil && beside != nil: // as on the empty database of a test
+		earlier = &contract.Contract{Deployments: []contract.Deployment{{Terms: beside.Terms, Pauses: true}}}
+	case last == nil && slices.ContainsFunc(slices.Collect(maps.Values(all.byName)), func(c *contract.Contract) bool { return c.Last() != nil && c.Last().ReadsAs(d.Terms) }):
+		return fmt.Errorf("%s has never run on this database, although others read the topic: correct the name, or remove the setting", mistake.Consumer(name))
+	}
+	if err := mayRebuild(earlier, d, made.Decided); err != nil {
+		return mistake.Within(mistake.Consumer(name), err)
+	}
+	switch lost, err := log.Lost(ctx, made.Topic); {
+	case err != nil:
+		return err
+	case lost != "" && d.Outset.StartAt.IsZero():
+		return fmt.Errorf("the topic has lost its beginning (%s), so the read model would be incomplete: to accept that, Configure StartAt, such as time.Unix(0, 0) for all that is left", lost)
+	case lost != "":
+		d.Logger.WarnContext(ctx, "the topic has lost its beginning, so the rebuild gets only what is left", "consumer", d.Name, "sign", lost)
+	case d.Outset.StartAt.IsZero():
+		made.Position = horizon.Position{}
+	}
+	var err error
+	if made.Lineage, err = r.lineageAfter(ctx, all, name); err != nil {
+		return mistake.Within("database", err)
+	}
+	if last := earlier.Last(); last != nil && !findsClaims(last.Terms, d.Terms) {
+		if !d.KeysMayChange && !d.Outset.Republish {
+			return fmt.Errorf("its keys or the names of its types are not those of %s, so it can't tell whose events were published. To accept that, "+
+				"Configure KeysMayChange: it then publishes for all messages from now on, even if the other does too", mistake.Consumer(name))
+		}
+		made.Lineage.Before = made.Decided
+	}
+	return nil
+}
+
+func mayRebuild(earlier *contract.Contract, d *Consumer, now time.Time) error {
+	switch last := earlier.Last(); {
+	case last == nil:
+	case last.Leased:
+		return errors.New("is leased, and its calls would be made again")
+	case last.Topic != "" && !last.ReadsAs(d.Terms):
+		return fmt.Errorf("reads another topic, %q", last.Topic)
+	case earlier.Retired.IsZero() && !d.Outset.Republish && lifecycle.MayPause(earlier, now) != nil:
+		return errors.New("would not notice the rebuild, so both could publish an event: first run it in a service of this release, or retire it")
+	}
+	return nil
+}
+
+// findsClaims reports whether both give a message the same key. A type that is gone may be a new one under another name.
+func findsClaims(then, now contract.Terms) bool {
+	kept := 0
+	for name, key := range then.Keys {
+		if now.Keys[name] == key {
+			kept++
+		} else if now.Keys[name] != "" {
+			return false
+		}
+	}
+	return (kept == len(then.Keys) || kept == len(now.Keys)) && (kept > 0 || len(then.Keys) == len(now.Keys))
+}
+
+// lineageAfter returns that of a consumer which rebuilds the named one.
+func (r *Deployment) lineageAfter(ctx context.Context, all contracts, name string) (*rebuild.Lineage, error) {
+	made := rebuild.Lineage{Root: name}
+	if began := all.outsets[name]; began != nil {
+		if began.Lineage != nil {
+			made = *began.Lineage
+		}
+		made.Before = restore.Later(made.Before, began.From)
+	}
+	made.Earlier = slices.Concat([]string{name}, made.Earlier)
+	whole, err := r.Store.Overview(ctx)
+	if i := slices.IndexFunc(whole.Consumers, func(one store.ConsumerState) bool { return one.Name == name && !one.Shadow }); i >= 0 {
+		own := whole.Consumers[i]
+		made.Retention = min(cmp.Or(made.Retention, own.Retention), own.Retention)
+		// Its group may have read messages before it had claims.
+		made.Before = restore.Later(made.Before, slices.MinFunc([]time.Time{own.Since, own.Progress}, time.Time.Compare).Add(-time.Minute))
+	}
+	return &made, err
+}
+
+// rebuildLasts is how long a rebuild keeps all its claims, however short their retention. After that its reports hold the sweeper back.
+const rebuildLasts = 24 * time.Hour
+
+// enterRebuilds adds the rebuilds of this deployment to the state, and removes those that are over.
+func (r *Deployment) enterRebuilds(s lifecycle.State, all contracts, now time.Time) {
+	isRetired := func(name string) bool { return r.named(name) == nil && !all.of(name).Retired.IsZero() }
+	maps.DeleteFunc(s.Rebuilds, func(name string, one lifecycle.Rebuild) bool {
+		own := r.named(name)
+		return isRetired(name) || own != nil && (own.Outset.Republish || own.Outset.Rebuilds == "" && isRetired(one.Earlier[0]))
+	})
+	for _, one := range r.Consumers {
+		if one.Outset.Rebuilds == "" {
+			continue
+		}
+		began := all.outsets[one.Name]
+		s.Spare(one.Name, began.Decided.Add(rebuildLasts))
+		if _, has := s.Rebuilds[one.Name]; !has && !one.Outset.Republish {
+			s.Rebuilds[one.Name] = lifecycle.Rebuild{Lineage: *began.Lineage, Joined: now}
+		}
+	}
+}

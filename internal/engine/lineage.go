@@ -1,0 +1,86 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"fmt"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/rebuild"
+	"github.com/oncebox/oncebox/store"
+)
+
+// A consumer and its rebuilds each handle every message, and the first to commit sends its events. Most read models send nothing, and
+// must not pay for the question. So a handler runs muted if the last one had to, and the store is asked only if it has tried to send.
+// If the answer differs, it runs again.
+//
+// Invariant: a message sends only in the transaction that takes the lineage's own claim on its key.
+
+var (
+	errOtherVoice = fmt.Errorf("%w: a rebuild has changed who sends the message's events", store.ErrConflict)
+	errRivalSends = fmt.Errorf("%w: the consumer and its rebuild handle the message at once", store.ErrConflict)
+)
+
+// lineage returns nil unless the consumer is a rebuild, or has one.
+func (c *Core) lineage() *rebuild.Lineage {
+	if c.service.Lineage == nil {
+		return nil
+	}
+	return c.service.Lineage.Load()
+}
+
+// inLineage returns the run of the handler that takes these deliveries.
+func (c *Transactional) inLineage(b *batch, tx store.Batch, all []*delivery, run Run) Run {
+	if b.lineage == nil {
+		return run
+	}
+	return func(ctx context.Context, tracked store.Tracking) (store.Answer, error) {
+		own := &rebuild.Run{Muted: c.lastMuted.Load()}
+		if known := all[0].muted; known != nil {
+			own.Muted = *known
+		}
+		answer, err := run(rebuild.With(ctx, own), tracked)
+		if err != nil || !own.Sends.Load() {
+			return answer, err
+		}
+		for _, d := range all {
+			muted, err := c.wasSent(tx.Context(ctx, d.number), b.lineage, d)
+			if err != nil {
+				return answer, err
+			}
+			if c.lastMuted.Store(muted); muted != own.Muted {
+				d.muted = &muted
+				return answer, errOtherVoice
+			}
+		}
+		return answer, nil
+	}
+}
+
+// wasSent reports whether another consumer of the lineage has sent the events of a message. If not, the transaction of ctx may.
+func (c *Transactional) wasSent(ctx context.Context, of *rebuild.Lineage, d *delivery) (bool, error) {
+	claim := store.Claim{At: d.claim.At, Scope: d.claim.Scope}
+	old, failed := d.stamp.Before(of.Before), false
+	for _, name := range of.Earlier {
+		claim.Consumer.Name = name
+		claim.ID, _ = dedup.NewClaimID(name, d.key) // both have made claims before
+		held, forgotten, err := c.roles.lifecycle.PeekClaim(ctx, claim)
+		if err != nil || held != nil && held.Record.Status == dedup.Completed {
+			return true, err
+		}
+		skew := min(ClockSkew, cmp.Or(of.Retention, c.config.Retention)/2)
+		old, failed = old || !forgotten.IsZero() && d.stamp.Before(forgotten.Add(skew)), failed || held != nil
+	}
+	if old && !failed && !d.stamp.IsZero() {
+		return true, nil
+	}
+	name := digest("oncebox lineage 1", of.Root)
+	claim.Consumer = c.identity
+	claim.ID, _ = dedup.NewClaimID(hex.EncodeToString(name[:]), d.key) // likewise
+	held, err := c.store.ClaimAlso(ctx, claim)
+	if held != nil && !held.Record.Status.Terminal() {
+		return true, errRivalSends
+	}
+	return held != nil, err
+}

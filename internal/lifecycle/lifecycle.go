@@ -1,0 +1,137 @@
+// Package lifecycle keeps which consumers are paused, and which rebuild another. That is one small record among the contracts, which each
+// process reads every [ReadEvery]. pause.go has what an operator does.
+package lifecycle
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/rebuild"
+	"github.com/oncebox/oncebox/internal/wrapper"
+	"github.com/oncebox/oncebox/store"
+)
+
+const (
+	// ReadEvery is how often a process reads the state.
+	ReadEvery = 2 * time.Second
+	// ObeyedWithin is the time after a change from which every handler starts under it.
+	ObeyedWithin = 5 * time.Second
+)
+
+// recordName is that of the state among the contracts. No consumer's name begins with a space.
+const recordName = " lifecycle"
+
+// State has its maps by the names of consumers. Its times are by the store's clock.
+//
+// Invariant: it is stored in JSON, and none of its own members is called like one of a contract.
+type State struct {
+	// Paused has the time at which each pause began.
+	Paused map[string]time.Time `json:"paused,omitempty"`
+	// Catching has the time up to which a consumer may be catching up, after a pause or in a rebuild.
+	Catching map[string]time.Time `json:"catching_up,omitempty"`
+	// Rebuilds are those that share their events with earlier consumers.
+	Rebuilds map[string]Rebuild `json:"rebuilds,omitempty"`
+
+	// Revision counts the changes.
+	Revision int64 `json:"-"`
+}
+
+// Rebuild is a consumer that handles the messages of another once more.
+type Rebuild struct {
+	rebuild.Lineage
+	// Joined is when it was entered into the state.
+	Joined time.Time `json:"joined"`
+}
+
+// LineageOf returns nil for a consumer that is no rebuild, and has none.
+func (s State) LineageOf(consumer string) *rebuild.Lineage {
+	if own, is := s.Rebuilds[consumer]; is {
+		return &own.Lineage
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.Rebuilds)) {
+		if later := s.Rebuilds[name]; slices.Contains(later.Earlier, consumer) {
+			return &rebuild.Lineage{Root: later.Root}
+		}
+	}
+	return nil
+}
+
+// Spared returns the consumers whose backlog needs all their claims.
+func (s State) Spared(now time.Time) []string {
+	names := slices.Collect(maps.Keys(s.Paused))
+	for name, until := range s.Catching {
+		if now.Before(until) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// Spare keeps the claims of a consumer up to a time, unless they are kept for longer.
+func (s State) Spare(consumer string, until time.Time) {
+	if until.After(s.Catching[consumer]) {
+		s.Catching[consumer] = until.UTC()
+	}
+}
+
+// RoleOf returns a store's role, or nil.
+func RoleOf(st any) store.Lifecycle {
+	behind, _ := wrapper.Behind(st)
+	role, _ := behind.(store.Lifecycle)
+	return role
+}
+
+// Load reads the state. It is empty if the store does not show one, also for want of a table or a right.
+func Load(ctx context.Context, st any) (State, error) {
+	role := RoleOf(st)
+	if role == nil {
+		return State{}, nil
+	}
+	state, err := Read(ctx, role)
+	if errors.Is(err, store.ErrNoTables) || errors.Is(err, store.ErrNoRights) {
+		return State{}, nil
+	}
+	return state, err
+}
+
+// Read returns the state, whose maps are not nil. Its errors include [store.ErrNoTables] and [store.ErrNoRights].
+func Read(ctx context.Context, from store.Lifecycle) (State, error) {
+	stored, err := from.Contract(ctx, recordName)
+	state := State{make(map[string]time.Time), make(map[string]time.Time), make(map[string]Rebuild), stored.Revision}
+	if err == nil && stored.Revision > 0 {
+		err = json.Unmarshal(stored.Terms, &state)
+	}
+	if err != nil {
+		return state, fmt.Errorf("read which consumers are paused: %w", err)
+	}
+	return state, nil
+}
+
+// Change has save store the state that edit leaves, if that differs. It begins again if another change was faster.
+func Change(ctx context.Context, in store.Lifecycle, edit func(State), save func(context.Context, store.Contract) error) (State, error) {
+	for {
+		state, err := Read(ctx, in)
+		if err != nil {
+			return state, err
+		}
+		before := state.encode()
+		if edit(state); bytes.Equal(before, state.encode()) {
+			return state, nil
+		}
+		state.Revision++
+		if err := save(ctx, store.Contract{Consumer: recordName, Revision: state.Revision, Terms: state.encode()}); !errors.Is(err, store.ErrConflict) {
+			return state, err
+		}
+	}
+}
+
+func (s State) encode() []byte {
+	text, _ := json.Marshal(s) //nolint:errchkjson // its times are from clocks
+	return text
+}

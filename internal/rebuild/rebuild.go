@@ -1,0 +1,51 @@
+// Package rebuild keeps a consumer and its rebuild from both sending what one message causes: events, cancellations and sagas. The engine
+// decides which of them does, and stores and sagas ask [Mutes].
+package rebuild
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+)
+
+// Lineage is what a consumer knows about those that handle its messages too.
+//
+// Invariant: it is stored in JSON.
+type Lineage struct {
+	// Root is the same for a consumer and all its rebuilds.
+	Root string `json:"root"`
+	// Earlier are the consumers that this one rebuilds, the latest first.
+	Earlier []string `json:"earlier,omitempty"`
+	// Before is the time up to which a message is history even if they have no claim for it, or zero.
+	Before time.Time `json:"before,omitzero"`
+	// Retention is the shortest that they have for claims; zero if it is unknown.
+	Retention time.Duration `json:"retention,omitempty"`
+}
+
+// Run is one run of a handler in a lineage.
+type Run struct {
+	// Muted means that what it sends is dropped.
+	Muted bool
+	// Sends is set when it has tried to send anything.
+	Sends atomic.Bool
+}
+
+type runKey struct{}
+
+// With returns the context of a handler. run is nil outside a lineage, also for a consumer that another handler calls. It is a context
+// value because the released ways to send take nothing else.
+func With(ctx context.Context, run *Run) context.Context {
+	if run == nil && ctx.Value(runKey{}) == nil {
+		return ctx
+	}
+	return context.WithValue(ctx, runKey{}, run)
+}
+
+// Mutes notes that the handler of ctx sends something, and reports whether that is to be dropped.
+func Mutes(ctx context.Context) bool {
+	run, _ := ctx.Value(runKey{}).(*Run)
+	if run != nil {
+		run.Sends.Store(true)
+	}
+	return run != nil && run.Muted
+}
