@@ -56,7 +56,8 @@ func (k *KeyFlags) Explain(ctx context.Context, s *Session, args []string, err e
 
 // ByKeyOrID is the help text on identifying a claim.
 const ByKeyOrID = "Pass the claim id, as shown in logs, or send the key on standard input:\n" +
-	"  printf 'order-1' | oncebox %s --consumer billing"
+	"  printf 'order-1' | oncebox %s --consumer billing --type OrderPlaced\n" +
+	"Leave --type out if the consumer has its own Key, as on a router."
 
 // KeyFlags are what a claim id is made of, besides the key.
 type KeyFlags struct {
