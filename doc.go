@@ -28,7 +28,8 @@
 //
 //   - [HandleLeased] for an effect that can't be rolled back, such as a payment or an email
 //   - [Service.Endpoint] for HTTP requests with an Idempotency-Key
-//   - [Service.Configure] for retries, concurrency and batches
+//   - [Service.Configure] for retries, concurrency and batches. The page [docs/settings.md] lists every setting of
+//     [Config] and [Settings], with its default and unit
 //
 // The guide docs/service.md builds a shop with these names. Its program and its test are in examples/guide.
 //
@@ -65,4 +66,6 @@
 //
 // [github.com/oncebox/oncebox/broker] lists the brokers, and [github.com/oncebox/oncebox/consumer/consumertest] tests a
 // service's handlers under crashes and redeliveries.
+//
+// [docs/settings.md]: https://github.com/oncebox/oncebox/blob/main/docs/settings.md
 package oncebox
