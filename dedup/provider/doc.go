@@ -35,4 +35,13 @@
 //
 // The package cannot make a provider deduplicate: a bank gets one call, and after a lost answer an operator must ask
 // the bank. Two identical calls in one handler count as one, unless [WithStep] distinguishes them.
+//
+// # Consumers from release a31056e4
+//
+// Such consumers and sagas keep the rules of that release; see docs/payments.md. Their database has one of these signs:
+//
+//   - On Postgres, migration 12 is missing, or was applied by "oncebox migrate up", "migrate print" or Migrate of a
+//     release after e0af4f26.
+//   - On MongoDB, a31056e4 has made the database, and e0af4f26 has left no trace in it.
+//   - On any store, a service has a consumer that has run without a contract.
 package provider
