@@ -33,7 +33,7 @@ func TestPort_IsAsSmallAsItsPageSays(t *testing.T) {
 		"Endpoints":     methods(reflect.TypeFor[store.Answering](), reflect.TypeFor[store.RecordUnit]()),
 		"Relay":         methods(reflect.TypeFor[store.Outbox](), reflect.TypeFor[store.Canceler]()) - appender,
 		"Sagas":         methods(reflect.TypeFor[store.Sagas]()),
-		"Service":       methods(reflect.TypeFor[store.Contracts]()),
+		"Service":       methods(reflect.TypeFor[store.Lifecycle]()), // it embeds Contracts
 		"Flow": methods(
 			reflect.TypeFor[store.Deferring](), reflect.TypeFor[store.Versioned](), reflect.TypeFor[store.Turns](),
 			reflect.TypeFor[store.Marking](), reflect.TypeFor[store.Drops](), reflect.TypeFor[store.DeferralReader](), reflect.TypeFor[store.Staleness]()),

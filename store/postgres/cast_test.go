@@ -71,6 +71,10 @@ func (c cast) Expire(ctx context.Context, order store.ExpiryOrder) (store.Expire
 	return c.eraser.Expire(ctx, order)
 }
 
+func (c cast) SaveAudited(ctx context.Context, contract store.Contract, entry store.TrailEntry) error {
+	return c.operator.SaveAudited(ctx, contract, entry)
+}
+
 func (c cast) RetireConsumer(ctx context.Context, order store.RetireOrder) error {
 	return c.operator.RetireConsumer(ctx, order)
 }

@@ -88,7 +88,7 @@ var (
 		{"Deferral", deferral}, {"DeferredLetters", deferredLetters}, {"Unclaimed", unclaimed}, {"Versions", versions}, {"Marks", marks},
 		{"StaleMessages", staleMessages},
 	}}
-	serviceTier   = tier{"service", []part{{"Contracts", contracts}}}
+	serviceTier   = tier{"service", []part{{"Contracts", contracts}, {"Lifecycle", pausingAndRebuilding}}}
 	operatingTier = tier{"operating", slices.Concat(upkeepParts, recordRepairParts, []part{{"Operators", operators}, {"RetiringConsumers", retiringConsumers}})}
 	speedTier     = tier{"speed", slices.Concat(batchParts, []part{{"GoingOn", goingOn}, {"DeferringTogether", deferringTogether}})}
 
@@ -251,6 +251,7 @@ const (
 	withAnswering
 	withBatchDeferring
 	withRetiring
+	withLifecycle
 )
 
 // fields tells the author of a backend how to supply each role.
@@ -264,7 +265,7 @@ var fields = map[roles]string{
 	withDeferring: "store.Deferring in Inbox", withVersioned: "store.Versioned in Inbox", withMarking: "store.Marking in Inbox",
 	withDrops: "store.Drops in Inbox", withCanceler: "store.Canceler in Outbox", withExpiring: "store.Expiring in Sweeping",
 	withForecasting: "store.Forecasting in Repairs", withContracts: "store.Contracts in Inbox", withStaleness: "store.Staleness in Inbox",
-	withRetiring: "store.ConsumerRetiring in Inbox",
+	withRetiring: "store.ConsumerRetiring in Inbox", withLifecycle: "store.Lifecycle in Inbox",
 	withResend:   "Outbox, or store.Releasing in Repairs",
 	withRejected: "Troubles.Rejected", withDenied: "Troubles.Denied", withDisconnected: "Troubles.Disconnected",
 	withUnreachable: "Troubles.Unreachable", withUnprivileged: "Troubles.Unprivileged",
@@ -303,7 +304,7 @@ func rolesOf(t *testing.T, b Backend) (has roles) {
 		withRejected: b.Troubles.Rejected != nil, withDenied: b.Troubles.Denied != nil, withDisconnected: b.Troubles.Disconnected != nil,
 		withUnreachable: b.Troubles.Unreachable != nil, withUnprivileged: b.Troubles.Unprivileged != nil,
 		withUnprepared: b.Troubles.Unprepared != nil, withIncomplete: b.Troubles.Incomplete != nil,
-		withAnswering: is[store.Answering](b.Records), withBatchDeferring: is[store.BatchDeferring](b.Inbox),
+		withAnswering: is[store.Answering](b.Records), withBatchDeferring: is[store.BatchDeferring](b.Inbox), withLifecycle: is[store.Lifecycle](b.Inbox),
 	} {
 		if set {
 			has |= role

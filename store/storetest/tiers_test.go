@@ -32,7 +32,7 @@ func only(has roles) (b Backend) {
 		has |= withWrites
 	}
 	switch {
-	case has&(withBatches|withDistrusting|withAppender|withForgetting|withDeferring|withVersioned|withMarking|withDrops|withContracts|withStaleness|withRetiring) != 0:
+	case has&(withBatches|withDistrusting|withAppender|withForgetting|withDeferring|withVersioned|withMarking|withDrops|withContracts|withStaleness|withRetiring|withLifecycle) != 0:
 		b.Inbox = st
 	case has&withUnits != 0:
 		b.Inbox = struct{ store.Inbox }{st}
@@ -296,7 +296,7 @@ func TestReport_AccountsForEveryRoleOfThePort(t *testing.T) {
 	t.Parallel()
 	tested := strings.Fields(`Base Inbox Unit Appender Forgetting Records ProviderCalls DeadLetters Outbox HoldupReader RetryReader Operator Sagas
 		Sweeping Watched Resolver Repairs RecordLister Distrusting Batches Batch Onward Deferring Versioned Turns Marking Drops Canceler
-		Expiring Forecasting Contracts Staleness ConsumerRetiring Blaming Tracking Checking Probing Releasing Answering RecordUnit BatchDeferring AEAD`) // the last is no role
+		Expiring Forecasting Contracts Lifecycle Staleness ConsumerRetiring Blaming Tracking Checking Probing Releasing Answering RecordUnit BatchDeferring AEAD`) // the last is no role
 	files, err := filepath.Glob("../*.go")
 	require.NoError(t, err)
 	var declared []string

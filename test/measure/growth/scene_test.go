@@ -24,7 +24,7 @@ type roles interface {
 	store.Batches
 	store.DeadLetters
 	store.Canceler
-	store.Contracts
+	store.Lifecycle
 	store.DeferralReader
 	store.DeferralOperator
 	store.Erasing
@@ -145,6 +145,9 @@ func (s scene) register(ctx context.Context) {
 		check(s.st.SaveContract(ctx, store.Contract{Consumer: name, Revision: revision + 1, Terms: []byte(`{}`)}))
 	}
 	must(s.st.Contracts(ctx))
+	must(s.st.Contract(ctx, name))
+	paused := store.TrailEntry{Consumer: billing.Name, Verb: "pause", Who: "operator", Why: "a test"}
+	check(s.st.SaveAudited(ctx, store.Contract{Consumer: name, Revision: 3, Terms: []byte(`{}`)}, paused))
 }
 
 func (s scene) claims(ctx context.Context) {

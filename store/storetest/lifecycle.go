@@ -1,0 +1,80 @@
+package storetest
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
+)
+
+func (b bench) lifecycle() store.Lifecycle {
+	role, _ := b.Inbox.(store.Lifecycle)
+	return role
+}
+
+// peek reads a claim in the transaction of another.
+func (b bench) peek(claim store.Claim) (*store.Held, time.Time) {
+	b.t.Helper()
+	unit, _, err := b.Inbox.Begin(b.t.Context(), claimOf(b.t, "reader"))
+	require.NoError(b.t, err)
+	held, forgotten, err := b.lifecycle().PeekClaim(unit.Context(b.t.Context()), claim)
+	require.NoError(b.t, err)
+	require.NoError(b.t, unit.Rollback(b.t.Context()))
+	return held, forgotten
+}
+
+func pausingAndRebuilding() []fact {
+	return []fact{
+		{"a contract is saved with its entry in the trail, or neither is", withLifecycle | withRepairs | withWatched, func(t *testing.T, b bench) {
+			b.tell(1, time.Time{})
+			entry := store.TrailEntry{Consumer: billing.Name, Verb: "pause", Who: "ann", Why: "wrong rates"}
+			for revision := range int64(2) {
+				found, err := b.lifecycle().Contract(t.Context(), " state")
+				require.NoError(t, err)
+				require.Equal(t, revision, found.Revision)
+				next := store.Contract{Consumer: " state", Revision: revision + 1, Terms: []byte(`{"a": 1}`)}
+				require.Error(t, b.lifecycle().SaveAudited(t.Context(), next, store.TrailEntry{Consumer: billing.Name, Verb: "pause"}), "it has no reason")
+				require.NoError(t, b.lifecycle().SaveAudited(t.Context(), next, entry))
+				require.ErrorIs(t, b.lifecycle().SaveAudited(t.Context(), next, entry), store.ErrConflict)
+				found, err = b.lifecycle().Contract(t.Context(), " state")
+				require.NoError(t, err)
+				require.Equal(t, next, found)
+			}
+			entries, err := b.Repairs.Repaired(t.Context(), 10)
+			require.NoError(t, err)
+			require.Len(t, entries, 2)
+			require.Equal(t, store.RepairEntry{At: entries[0].At, Consumer: billing.Name, Verb: "pause", Who: "ann", Why: "wrong rates"}, entries[0])
+		}},
+		{"a peek sees only a claim that has committed", withLifecycle | withUnits, func(t *testing.T, b bench) {
+			claim := claimOf(t, "1")
+			_, _, err := b.lifecycle().PeekClaim(t.Context(), claim)
+			require.ErrorIs(t, err, store.ErrNoTx)
+			unit, _, err := b.Inbox.Begin(t.Context(), claim)
+			require.NoError(t, err)
+			held, forgotten := b.peek(claim)
+			require.Nil(t, held)
+			require.Zero(t, forgotten)
+			require.NoError(t, unit.Commit(t.Context()))
+			held, _ = b.peek(claim)
+			require.Equal(t, dedup.Completed, held.Record.Status)
+		}},
+		{"a consumer that is spared keeps its claims beyond any outage", withLifecycle | withUnits | withSweeping, func(t *testing.T, b bench) {
+			claim := claimOf(t, "1")
+			b.finish(claim, "1")
+			b.advance(2 * outage)
+			for _, dry := range []bool{true, false} {
+				done, err := b.Sweeping.Sweep(t.Context(), store.SweepOrder{Part: store.SweepClaims, Rows: 1000, Outage: outage, Spare: "mail\n" + billing.Name, Dry: dry})
+				require.NoError(t, err)
+				require.Zero(t, done.Removed)
+			}
+			require.Zero(t, b.forgotten())
+			require.EqualValues(t, 1, b.sweep(store.SweepClaims))
+			held, forgotten := b.peek(claim)
+			require.Nil(t, held)
+			require.WithinDuration(t, b.forgotten(), forgotten, 0)
+		}},
+	}
+}
