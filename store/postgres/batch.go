@@ -195,6 +195,7 @@ func (b *batch) Context(parent context.Context, claim int) context.Context {
 func (b *batch) Done(claim int) (last bool, err error) {
 	tx := &b.shared.handlers[claim]
 	tx.close()
+	b.holder.seen()
 	if err := cmp.Or(b.checkWaits(), b.committable()); err != nil {
 		return false, err
 	}
@@ -218,8 +219,10 @@ func (b *batch) Drop(claim int) { b.dropped = append(b.dropped, claim) }
 func (b *batch) Commit(ctx context.Context) error {
 	defer b.holder.stopHandlers()
 	b.close()
-	if b.holder.by.release(b.holder); b.checkWaits() != nil {
-		return errors.Join(errGaveWay, b.unit.Rollback(ctx))
+	unsent := b.sendWatched(ctx)
+	b.holder.by.release(b.holder)
+	if err := cmp.Or(b.checkWaits(), unsent); err != nil {
+		return errors.Join(err, b.unit.Rollback(ctx))
 	}
 	b.before = append([]step{{sql: waitAsAlone}}, b.store.giveBack(b.claims, b.dropped)...) // for ordering keys and deferred triggers
 	for _, one := range b.turns.Raise(b.dropped) {

@@ -108,11 +108,14 @@ func (t *managedTx) sendWhileWritable(ctx context.Context, next *sqltext.Gist) e
 // Fault implements [faultFinder]. It can't tell a read-only savepoint that was rolled back from another database, since
 // database/sql does not show the handler's statements. So it warns of both.
 func (u *sqlUnit) Fault(ctx context.Context, err error) error {
-	switch {
-	case u.ended:
+	if u.ended {
 		return nil
+	}
+	switch replaced := u.ignoredConflict(); { // the next statement would hide it
 	case u.wasEnded(ctx):
 		return errEnded
+	case replaced != nil:
+		return replaced
 	case u.unchecked.Load() && db.Classify(err).Counted():
 		return errRoleUnchecked
 	case !refusedWrite(err), !u.couldWrite():

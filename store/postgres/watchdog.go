@@ -22,8 +22,11 @@ WHERE wait_event_type = 'Lock' AND wait_event <> 'extend' AND query_start < cloc
 	cancelWaiting = `SELECT pg_cancel_backend(pid)` + waitingStatements + ` AND pid = $1 AND backend_xid::text = $2`
 )
 
-// watchdog ends the waits of a store's batches. It runs only while it has any. Without a free connection, or the right to see and
-// cancel its own role's statements, they wait as long as single messages do.
+// longestUnseen is how long a handler may run while the watchdog can't look, as without a free connection. Its batch then gives way in any
+// case. That is before the default deadlock_timeout, whose error a statement could catch too.
+const longestUnseen = 700 * time.Millisecond
+
+// watchdog ends the waits of a store's batches. It runs only while it has any.
 type watchdog struct {
 	db *db.DB
 
@@ -36,6 +39,9 @@ type watchdog struct {
 func (w *watchdog) watch(one *holder) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if !w.watched[one] {
+		one.unseen = time.AfterFunc(longestUnseen, one.giveUp)
+	}
 	if w.watched[one] = true; !w.running {
 		w.running = true
 		time.AfterFunc(brief, w.look)
@@ -48,7 +54,25 @@ func (w *watchdog) release(one *holder) {
 	w.mu.Unlock()
 	one.mu.Lock()
 	defer one.mu.Unlock()
-	one.released = true
+	if one.released = true; one.unseen != nil {
+		one.unseen.Stop()
+	}
+}
+
+// seen notes that the batch does not wait unnoticed.
+func (h *holder) seen() {
+	if h.unseen != nil {
+		h.unseen.Reset(longestUnseen)
+	}
+}
+
+func (h *holder) giveUp() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.released {
+		h.waited.Store(true)
+		h.stopHandlers()
+	}
 }
 
 func (w *watchdog) look() {
@@ -64,7 +88,7 @@ func (w *watchdog) look() {
 		ctx, cancel := context.WithTimeout(context.Background(), db.DefaultEndTimeout)
 		defer cancel()
 		if w.db.Linked(ctx, func(on db.Session, _ store.Link, _ uint32) error { return endWaits(ctx, on, all) }) != nil {
-			next = time.Second
+			next = longestUnseen / 2
 		}
 	}
 	time.AfterFunc(next, w.look)
@@ -81,6 +105,8 @@ func endWaits(ctx context.Context, on db.Session, all []*holder) error {
 	for _, one := range all {
 		if err == nil && waiting[one.serverTx] {
 			err = one.endWait(ctx, on)
+		} else if err == nil {
+			one.seen()
 		}
 	}
 	return err

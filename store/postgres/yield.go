@@ -76,6 +76,18 @@ func (s *shared) waitAsAlone() {
 	}
 }
 
+// sendWatched sends the queue of a watched batch. With COMMIT, it would be too late to forbid that.
+func (b *batch) sendWatched(ctx context.Context) error {
+	b.shared.mu.Lock()
+	defer b.shared.mu.Unlock()
+	if b.ended || b.holder.unseen == nil || !b.tx.healthy() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(b.holder.stoppable(context.WithoutCancel(ctx)), max(b.patience, db.DefaultEndTimeout))
+	defer cancel()
+	return b.tx.sendQueued(ctx)
+}
+
 // GaveWay reports whether the batch has failed for a lock; see [conflict.Yielding].
 func (b *sqlBatch) GaveWay(err error) bool { return b.holder.waited.Load() || lostLock(err) }
 
@@ -137,6 +149,9 @@ type holder struct {
 	since  time.Time
 	by     *watchdog
 	waited atomic.Bool // for a lock, in vain
+
+	// unseen is nil until it is watched; see longestUnseen.
+	unseen *time.Timer
 
 	stopping sync.Mutex
 	stops    []context.CancelFunc

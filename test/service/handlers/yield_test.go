@@ -12,10 +12,12 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	_ "github.com/lib/pq"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -153,7 +155,7 @@ func TestBatch_ThatMeetsALockEndsAsSingleMessagesDo(t *testing.T) {
 		"function":         {"pgx sql", givesWay, catching, statement(`SELECT try_credit()`)},
 		"trigger":          {"pgx sql", givesWay, catching, statement(`INSERT INTO payment VALUES (1)`)},
 		"deferred trigger": {"pgx sql", waits, catching, statement(`INSERT INTO late_payment VALUES (1)`)},
-		"queued function":  {"pgx", waits, catching, func(ctx context.Context) error { return postgres.Queue(ctx, `SELECT try_credit()`) }},
+		"queued function":  {"pgx", givesWay, catching, func(ctx context.Context) error { return postgres.Queue(ctx, `SELECT try_credit()`) }},
 		"copy": {"pgx", givesWay, catching, func(ctx context.Context) error {
 			_, err := txOf(ctx).CopyFrom(ctx, pgx.Identifier{"payment"}, []string{"cents"}, pgx.CopyFromRows([][]any{{1}}))
 			return err
@@ -204,6 +206,50 @@ func TestBatch_ThatMeetsALockEndsAsSingleMessagesDo(t *testing.T) {
 				require.Equal(t, one.givesWay, b.hasGivenWay(), b)
 			})
 		}
+	}
+}
+
+// Nothing follows the last message's queue but COMMIT, and a pool of one leaves no connection to the watchdog.
+func TestBatch_WhoseWaitIsHardToSeeGivesWay(t *testing.T) {
+	t.Parallel()
+	for _, connections := range []int32{1, 4} {
+		t.Run(fmt.Sprint(connections), func(t *testing.T) {
+			b := copiedBed(t, accounts, catching)
+			config := b.own.Config()
+			config.MaxConns = connections
+			pool, err := pgxpool.NewWithConfig(t.Context(), config)
+			require.NoError(t, err)
+			t.Cleanup(pool.Close)
+			st, err := postgres.New(pool, postgres.Config{})
+			require.NoError(t, err)
+			b.publish("o1", "o2", "o3", "o4")
+			defer b.lockAccount(b.hasGivenWay)()
+			b.consume(st, 100, func(ctx context.Context, msg *message.Message) error {
+				if err := run(ctx, bill, id(msg)); err != nil || id(msg) != "o4" {
+					return err
+				}
+				return postgres.Queue(ctx, `SELECT try_credit()`)
+			}, oneAttempt)
+			require.Equal(t, "o1 o2 o3 o4; cents: 0 1", b.invoices()+"; cents: "+b.list(`SELECT cents FROM account`))
+		})
+	}
+}
+
+func TestHandle_ThatReplacesASerializationFailureUsesNoAttempt(t *testing.T) {
+	t.Parallel()
+	for _, driver := range []string{"pgx", "sql"} {
+		t.Run(driver, func(t *testing.T) {
+			b := copiedBed(t, accounts)
+			b.publish("o1")
+			rival := sync.OnceFunc(func() { _, err := b.own.Exec(t.Context(), credit); assert.NoError(t, err) })
+			b.consume(b.storeOn(driver), 1, func(ctx context.Context, _ *message.Message) error {
+				if rival(); runOnEither(ctx, credit) != nil {
+					return errors.New("no such account")
+				}
+				return nil
+			}, oneAttempt, func(c *consumer.Config) { c.Isolation = sql.LevelRepeatableRead })
+			require.Equal(t, "0 2", b.list(`SELECT cents FROM account`))
+		})
 	}
 }
 

@@ -77,14 +77,14 @@ func CatchesLocks(body string) bool {
 // catchesInText finds a handler in a string, which the function may run.
 var catchesInText = regexp.MustCompile(`(?i)\bwhen\s+(others|lock_not_available)\b`)
 
-// OnlySets reports whether each statement of a text is a SET or RESET, which calls no function. SET CONSTRAINTS may.
+// OnlySets reports whether each statement of a text is a SET or RESET, which calls no function, and leaves lock_timeout alone. SET CONSTRAINTS may call one.
 func OnlySets(sql string) bool {
 	words, before := wordsOf(sql), ";"
 	if len(words) < 2 || words[1] == "-" { // the name of a prepared statement
 		return false
 	}
 	for _, word := range words {
-		if before == ";" && word != "set" && word != "reset" || word == "constraints" {
+		if before == ";" && word != "set" && word != "reset" || word == "constraints" || word == "all" || strings.HasSuffix(word, "lock_timeout") {
 			return false
 		}
 		before = word
