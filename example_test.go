@@ -62,6 +62,31 @@ func ExampleService_Configure_batches() {
 	s.Configure(func(c *oncebox.Settings) { c.Batch = 100 }, "billing")
 }
 
+func mail(ctx context.Context, _ pgx.Tx, o OrderPlaced) error {
+	return oncebox.Publish(ctx, "mails", o)
+}
+
+// A new consumer skips what its topic holds.
+func ExampleService_Configure_startNow() {
+	s := oncebox.New(oncebox.Postgres(os.Getenv("ONCEBOX_POSTGRES_DSN")), oncebox.Config{Broker: sqlqueue.Broker{}})
+	oncebox.Handle(s, "mailer", "orders", mail)
+	s.Configure(func(c *oncebox.Settings) { c.StartNow = true }, "mailer")
+}
+
+// A second table is filled from the start of the topic, while the first is in use.
+func ExampleService_Configure_rebuild() {
+	addTo := func(table string) func(context.Context, pgx.Tx, OrderPlaced) error {
+		return func(ctx context.Context, tx pgx.Tx, o OrderPlaced) error {
+			_, err := tx.Exec(ctx, `UPDATE `+pgx.Identifier{table}.Sanitize()+` SET cents = cents + $1`, o.Cents)
+			return err
+		}
+	}
+	s := oncebox.New(oncebox.Postgres(os.Getenv("ONCEBOX_POSTGRES_DSN")), oncebox.Config{Broker: sqlqueue.Broker{}})
+	oncebox.Handle(s, "revenue", "orders", addTo("revenue"))
+	oncebox.Handle(s, "revenue-2", "orders", addTo("revenue_2"))
+	s.Configure(func(c *oncebox.Settings) { c.Rebuilds = "revenue" }, "revenue-2")
+}
+
 func ExampleService_Configure() {
 	s := oncebox.New(oncebox.Postgres(os.Getenv("ONCEBOX_POSTGRES_DSN")), oncebox.Config{Broker: sqlqueue.Broker{}})
 	oncebox.Handle(s, "billing", "orders", bill)
