@@ -19,6 +19,7 @@ import (
 func TestAccess_EveryChangeIsRefusedToReadersAndForeigners(t *testing.T) {
 	t.Parallel()
 	d := setup(t, brokenshop.Config{})
+	d.sign("mailer", true)
 	held := make(chan struct{})
 	release := sync.OnceFunc(func() { close(held) })
 	defer release()

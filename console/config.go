@@ -56,11 +56,14 @@ const (
 	RepairOutbox Action = "repair-outbox"
 	// Reveal shows payloads, metadata, saga data, provider keys and whole error texts.
 	Reveal Action = "reveal"
+
+	// pause pauses and resumes consumers.
+	pause Action = "pause"
 )
 
-// Actions returns all actions.
+// Actions returns all actions: the constants, and "pause", which pauses and resumes consumers.
 func Actions() []Action {
-	return []Action{Redrive, RedriveAsNew, Drop, Resolve, DecideSaga, RepairOutbox, Reveal}
+	return []Action{Redrive, RedriveAsNew, Drop, Resolve, DecideSaga, RepairOutbox, Reveal, pause}
 }
 
 // Config is the configuration of a console. The zero Config is read-only. Its functions are called concurrently.

@@ -50,6 +50,7 @@ func New(st Store, config Config) (*Console, error) { return NewFor(st, config) 
 // NewFor is [New] for a store that may lack roles of [Store]. Without [store.Sagas] there is no page Sagas. Without
 // [store.Operator] there is no page Outbox, and a redrive is refused, since it is unknown whether a relay would publish
 // it. A wrapper around a store hides these roles, so NewFor logs those that are missing.
+// The page Consumers needs [store.Lifecycle].
 func NewFor(st Roles, config Config) (*Console, error) {
 	config, err := config.complete()
 	if st == nil {
@@ -93,21 +94,22 @@ type route struct {
 }
 
 var routes = map[string]route{
-	"":         {http.MethodGet, "./", nil, (*visit).now},
-	"letters":  {http.MethodGet, "letters", nil, (*visit).letters},
-	"cause":    {http.MethodGet, "letters", nil, (*visit).cause},
-	"list":     {http.MethodGet, "letters", nil, (*visit).list},
-	"letter":   {http.MethodGet, "letters", nil, (*visit).letter},
-	"unknown":  {http.MethodGet, "unknown", nil, (*visit).unknown},
-	"story":    {http.MethodGet, "", nil, (*visit).story},
-	"sagas":    {http.MethodGet, "sagas", nil, (*visit).sagas},
-	"saga":     {http.MethodGet, "sagas", nil, (*visit).saga},
-	"outbox":   {http.MethodGet, "outbox", nil, (*visit).outbox},
-	"trail":    {http.MethodGet, "trail", nil, (*visit).trail},
-	"run":      {http.MethodGet, "", nil, (*visit).run},
-	"progress": {http.MethodGet, "", nil, (*visit).progress},
-	"pulse":    {http.MethodGet, "", nil, (*visit).pulse},
-	"find":     {http.MethodPost, "", nil, (*visit).find}, // POST keeps keys out of URLs
+	"":          {http.MethodGet, "./", nil, (*visit).now},
+	"letters":   {http.MethodGet, "letters", nil, (*visit).letters},
+	"cause":     {http.MethodGet, "letters", nil, (*visit).cause},
+	"list":      {http.MethodGet, "letters", nil, (*visit).list},
+	"letter":    {http.MethodGet, "letters", nil, (*visit).letter},
+	"unknown":   {http.MethodGet, "unknown", nil, (*visit).unknown},
+	"story":     {http.MethodGet, "", nil, (*visit).story},
+	"sagas":     {http.MethodGet, "sagas", nil, (*visit).sagas},
+	"saga":      {http.MethodGet, "sagas", nil, (*visit).saga},
+	"outbox":    {http.MethodGet, "outbox", nil, (*visit).outbox},
+	"consumers": {http.MethodGet, "consumers", nil, (*visit).consumers},
+	"trail":     {http.MethodGet, "trail", nil, (*visit).trail},
+	"run":       {http.MethodGet, "", nil, (*visit).run},
+	"progress":  {http.MethodGet, "", nil, (*visit).progress},
+	"pulse":     {http.MethodGet, "", nil, (*visit).pulse},
+	"find":      {http.MethodPost, "", nil, (*visit).find}, // POST keeps keys out of URLs
 
 	"console.css": {http.MethodGet, "", nil, (*visit).static},
 	"console.js":  {http.MethodGet, "", nil, (*visit).static},
@@ -118,6 +120,7 @@ var routes = map[string]route{
 	"resolve":        {http.MethodPost, "unknown", []Action{Resolve}, (*visit).resolve},
 	"decide-saga":    {http.MethodPost, "sagas", []Action{DecideSaga}, (*visit).decideSagas},
 	"repair-outbox":  {http.MethodPost, "outbox", []Action{RepairOutbox}, (*visit).repairOutbox},
+	"pause":          {http.MethodPost, "consumers", []Action{pause}, (*visit).pauseOrResume},
 	"reveal":         {http.MethodPost, "", []Action{Reveal}, (*visit).reveal},
 	"stop":           {http.MethodPost, "", Actions(), (*visit).stop},
 }

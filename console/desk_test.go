@@ -174,7 +174,7 @@ func (d *desk) exec(sql string) {
 
 // rows are all that a change could touch.
 func (d *desk) rows() (all string) {
-	for _, table := range strings.Fields("dead_letter inbox inbox_deferred idempotency_store provider_key saga saga_log outbox_parked claim_audit idempotency_audit outbox_audit") {
+	for _, table := range strings.Fields("consumer_contract dead_letter inbox inbox_deferred idempotency_store provider_key saga saga_log outbox_parked claim_audit idempotency_audit outbox_audit") {
 		var rows string
 		sql := `SELECT coalesce(string_agg(t::text, '' ORDER BY t::text), '') FROM ` + d.db.Schema + `.` + table + ` AS t`
 		require.NoError(d.t, d.db.Pool.QueryRow(d.t.Context(), sql).Scan(&rows))

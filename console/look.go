@@ -19,6 +19,7 @@ type look struct {
 	Troubles []trouble
 	// Deferrals has the consumers that have deferred messages.
 	Deferrals []store.Deferrals
+	pauses    triage.Pauses
 	reports   []store.Reported
 	counts    map[triage.Kind]int64
 	// mark is a digest of what needs attention. It does not include ages.
@@ -51,7 +52,7 @@ func (c *Console) look(ctx context.Context) (look, error) {
 			return l, err
 		}
 		needs := facts.Needs()
-		l.counts = make(map[triage.Kind]int64)
+		l.pauses, l.counts = facts.Pauses, make(map[triage.Kind]int64)
 		for _, one := range needs {
 			l.counts[one.Kind] += one.Count
 			l.mark = digest(l.mark, string(one.Kind), one.Whose, fmt.Sprint(one.Count))
@@ -70,6 +71,9 @@ func (l look) consumer(name string) (state store.ConsumerState, known bool) {
 	}
 	return l.Consumers[at], true
 }
+
+// IsPaused reports whether a consumer is paused.
+func (l look) IsPaused(name string) bool { return l.pauses.Has(name) }
 
 // Swept is when a part was swept last; zero for never.
 func (l look) Swept() (last time.Time) {
@@ -100,7 +104,7 @@ func (c *Console) tabs(l look) []tab {
 	all := []tab{
 		{"./", "Now", int64(len(l.Troubles))}, {"letters", "Letters", l.counts[triage.DeadLetters]},
 		{"unknown", "Unknown", l.counts[triage.UnknownOutcomes]}, {"sagas", "Sagas", l.counts[triage.ParkedSagas]},
-		{"outbox", "Outbox", l.Outbox.Parked + l.Outbox.Dead}, {"trail", "Trail", 0},
+		{"outbox", "Outbox", l.Outbox.Parked + l.Outbox.Dead}, {"consumers", "Consumers", int64(len(l.pauses))}, {"trail", "Trail", 0},
 	}
 	return slices.DeleteFunc(all, func(one tab) bool { return c.optional.lacks(one.Link) != "" })
 }

@@ -18,11 +18,17 @@ type advice struct {
 	Link, Label string
 }
 
+const seePaused = "See the paused consumers"
+
 var advices = map[triage.Kind]advice{
 	triage.UnknownOutcomes: {"unknown outcome", "unknown", "Find out what happened"},
 	triage.LateEffects:     {"late effect", "letters", "See the answers that show them"},
 	triage.GoneBack:        {Title: "The database seems to have gone back"},
 	triage.OpenRestore:     {Title: "A restore is under way"},
+	triage.PauseIgnored:    {Title: "A process ignores a pause"},
+	triage.PauseWindow:     {"A pause may outlast a provider's window", "consumers", seePaused},
+	triage.PauseDrops:      {"A pause may outlast the broker's retention", "consumers", seePaused},
+	triage.Paused:          {"A consumer is paused", "consumers", seePaused},
 	triage.ParkedSagas:     {"parked saga", "sagas", "See where they stand"},
 	triage.UntakenSagas:    {"overdue saga", "sagas?set=live", "See which are due"},
 	triage.DeadMessages:    {"dead outbox message", "outbox", "See what blocks the outbox"},

@@ -5,20 +5,22 @@ import (
 	"net/http"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
 
-// optional holds the roles that a store may lack. sagas and outbox are then nil.
+// optional holds the roles that a store may lack. sagas, outbox and lifecycle are then nil.
 type optional struct {
-	sagas    store.Sagas
-	outbox   store.Operator
-	command  func(arguments ...string) string
-	releases bool // see [triage.Releases]
+	sagas     store.Sagas
+	outbox    store.Operator
+	lifecycle store.Lifecycle
+	command   func(arguments ...string) string
+	releases  bool // see [triage.Releases]
 }
 
 func optionalOf(st Roles) optional {
-	o := optional{command: triage.CommandOf, releases: triage.Releases(st)}
+	o := optional{command: triage.CommandOf, releases: triage.Releases(st), lifecycle: lifecycle.RoleOf(st)}
 	o.sagas, _ = st.(store.Sagas)
 	o.outbox, _ = st.(store.Operator)
 	if advising, has := st.(store.Advising); has {
@@ -34,6 +36,8 @@ func (o optional) lacks(section string) (role string) {
 		return "store.Sagas"
 	case section == "outbox" && o.outbox == nil:
 		return "store.Operator"
+	case section == "consumers" && o.lifecycle == nil:
+		return "store.Lifecycle"
 	}
 	return ""
 }

@@ -48,6 +48,8 @@ func TestRoles_PagesWhoseRoleTheStoreLacksAreLeftOut(t *testing.T) {
 	}{
 		{http.MethodGet, "sagas", nil, "lacks the role store.Sagas"},
 		{http.MethodPost, "decide-saga", nil, "lacks the role store.Sagas"},
+		{http.MethodGet, "consumers", nil, "lacks the role store.Lifecycle"},
+		{http.MethodPost, "pause", nil, "lacks the role store.Lifecycle"},
 		{http.MethodGet, "outbox", nil, "lacks the role store.Operator"},
 		{http.MethodPost, "repair-outbox", nil, "lacks the role store.Operator"},
 		{http.MethodPost, redrive.action, redrive.Values, "lacks the role store.Operator"},

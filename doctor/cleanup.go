@@ -50,7 +50,7 @@ func cleanupChecks() []check {
 			Remedy: "Start the consumer, or run more processes. If it was removed, run `oncebox consumers retire`. If it is idle, ignore this",
 		}, func(f Facts, find finder) {
 			for _, one := range f.Overview.Consumers {
-				if one.SeenAt.IsZero() || one.Shadow || f.Now.Sub(one.SeenAt) > forgottenAfter || triage.IsRetired(f.Reports, one.Name) {
+				if one.SeenAt.IsZero() || one.Shadow || f.Now.Sub(one.SeenAt) > forgottenAfter || triage.IsRetired(f.Reports, one.Name) || f.pauses.Has(one.Name) {
 					continue
 				}
 				switch silent := f.Now.Sub(one.SeenAt); {

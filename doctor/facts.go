@@ -39,6 +39,7 @@ type Facts struct {
 	Address Address
 
 	lateEffects []triage.Need
+	pauses      triage.Pauses
 
 	leftOut  []leftOut
 	noServer bool // they are from GatherStore

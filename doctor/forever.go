@@ -58,6 +58,9 @@ func keptChecks() []check {
 func keptForEver(f Facts, find finder) {
 	waits := make(map[string][]string)
 	for _, one := range f.StreamWaits {
+		if f.pauses.Explain(one) {
+			continue
+		}
 		waits[one.Stream] = append(waits[one.Stream], fmt.Sprintf("group %q, for %s so far", one.Group, span(max(f.Now.Sub(one.Since), 0))))
 	}
 	for _, stream := range slices.Sorted(maps.Keys(waits)) { // the first finding about a subject stands

@@ -88,6 +88,9 @@ func (f *Facts) fromStore(ctx context.Context, st Store) (err error) {
 	if f.lateEffects, err = triage.LateEffectsOf(ctx, st, f.Overview); err != nil {
 		return err
 	}
+	if f.pauses, err = triage.PausesOf(ctx, st, f.Overview); err != nil {
+		return err
+	}
 	f.releases = triage.Releases(st)
 	_, unwrapped := st.(store.Inbox)
 	_, defers := st.(store.Deferring)

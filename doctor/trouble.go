@@ -39,7 +39,7 @@ func troubleChecks() []check {
 			Hurts:  "The database has their only copy, so they are not handled. A process that does not defer lets later messages overtake them",
 			Remedy: "Run the consumer with `Defer`, under the same name and on the same topic, until `oncebox top` shows none",
 		}, func(f Facts, find finder) {
-			for _, one := range f.Deferrals {
+			for _, one := range f.pauses.Excuse(f.Deferrals) {
 				if triage.IsUnretried(one) {
 					find(one.Consumer, "%s deferred, and no process has retried for %s", triage.Messages(one.Messages), span(one.Unretried))
 				}

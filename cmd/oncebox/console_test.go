@@ -99,6 +99,9 @@ func TestConsole_EachCommandThatAPageShowsRuns(t *testing.T) {
 	defer shop.Close()
 	_, err = b.db.Pool.Exec(t.Context(), `UPDATE `+b.db.Schema+`.consumer SET since = now() - interval '3 hours'`)
 	require.NoError(t, err)
+	b.signLeased("mailer"+suffix, true)
+	b.signLeased("archive"+suffix, true)
+	b.do(0, "consumers", "pause", "archive"+suffix, "--why", "rates")
 	reader := role(t, b.db, "reader") // is enough for every page
 	grant(t, b.db, "--role", reader, "--for", "reader")
 	as(t, b.db, reader)

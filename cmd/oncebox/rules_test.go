@@ -213,7 +213,7 @@ func TestRules_EachShowsAlikeInTheLogStuckTopTheConsoleAndTheGauge(t *testing.T)
 		{triage.Unswept, b.sql(`UPDATE oncebox.consumer SET since = since - interval '2 hours'`), nil},
 		b.causeInStream(), b.causeInGroup(),
 		{triage.LongTransaction, func() { st.open = time.Hour }, nil},
-	})
+	}, b.causesInPauses())
 	var caused []triage.Kind
 	for _, c := range causes {
 		name := string(c.kind)

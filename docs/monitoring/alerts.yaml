@@ -160,8 +160,9 @@ groups:
 
       - alert: OnceboxConsumerIdle # eight days hold the last weekend; the second part is for one that has never had a message
         expr: >-
-          min without (instance, pod) (oncebox_consumer_report_age_seconds) > 2 * clamp_min(max_over_time(oncebox:consumer_pause:seconds[8d]), 300)
-          or (sum without (instance, pod, outcome) (oncebox_deliveries_total) == 0 unless on (consumer) oncebox_consumer_report_age_seconds)
+          (min without (instance, pod) (oncebox_consumer_report_age_seconds) > 2 * clamp_min(max_over_time(oncebox:consumer_pause:seconds[8d]), 300)
+          or (sum without (instance, pod, outcome) (oncebox_deliveries_total) == 0 unless on (consumer) oncebox_consumer_report_age_seconds))
+          unless on (consumer) label_replace(oncebox_needs_operator{rule="paused"} > 0, "consumer", "$1", "of", "(.*)")
         for: 1h
         labels: {severity: warn}
         annotations:
@@ -325,7 +326,7 @@ groups:
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#effects-after-undoing
 
       - alert: OnceboxNeedsOperator
-        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"dead_letters|deferred_behind|deferred_long|parked_messages|restore_open|stale_entities|wrong_clock|stream_held|stream_unread"}) > 0
+        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"dead_letters|deferred_behind|deferred_long|parked_messages|paused|pause_ignored|pause_retention|pause_window|restore_open|stale_entities|wrong_clock|stream_held|stream_unread"}) > 0
         for: 15m
         labels: {severity: warn}
         annotations:

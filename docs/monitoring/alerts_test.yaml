@@ -165,13 +165,15 @@ tests:
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxConsumerIdle", severity="warn", alertstate="firing"})', eval_time: 125m, exp_samples: []}
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxConsumerIdle", severity="warn", alertstate="firing"})', eval_time: 140m, exp_samples: [{labels: '{job="over"}', value: 1}]}
 
-  # No process has had a message. One consumer has had some before a restart.
+  # No process has had a message. One consumer has had some before a restart, and one is paused.
   - name: OnceboxConsumerIdle, from the start
     interval: 1m
     input_series:
       - {series: 'oncebox_deliveries_total{job="over", consumer="mails", outcome="handled"}', values: '0x70'}
       - {series: 'oncebox_deliveries_total{job="below", consumer="shop", outcome="handled"}', values: '0x70'}
       - {series: 'oncebox_consumer_report_age_seconds{job="below", consumer="shop"}', values: '0+60x70'}
+      - {series: 'oncebox_deliveries_total{job="below", consumer="billing", outcome="handled"}', values: '0x70'}
+      - {series: 'oncebox_needs_operator{job="below", rule="paused", of="billing"}', values: '1x70'}
     promql_expr_test:
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxConsumerIdle", severity="warn", alertstate="firing"})', eval_time: 55m, exp_samples: []}
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxConsumerIdle", severity="warn", alertstate="firing"})', eval_time: 65m, exp_samples: [{labels: '{job="over"}', value: 1}]}

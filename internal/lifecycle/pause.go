@@ -33,16 +33,19 @@ var (
 		"would expire; stop its processes instead")
 	ErrNotInService = errors.New("no service subscribes for a consumer of this name: jobs, endpoints, observers, processors of cqrs " +
 		"and consumers on a router of your own can't be paused")
-	ErrDeaf = errors.New("the consumer's processes would not obey: that takes a release with pauses, and Kafka, NATS, RabbitMQ, SQS or " +
+	ErrRetired = errors.New("the consumer is retired, so there is nothing to pause")
+	ErrDeaf    = errors.New("the consumer's processes would not obey: that takes a release with pauses, and Kafka, NATS, RabbitMQ, SQS or " +
 		"Postgres as the broker, not package pubsub; on Lambda, disable the event source mapping instead")
 )
 
-// MayPause returns nil, [ErrNotInService] or [ErrDeaf].
+// MayPause returns nil, [ErrNotInService], [ErrRetired] or [ErrDeaf].
 func MayPause(c *contract.Contract, now time.Time) error {
 	last := c.Last()
 	switch {
 	case last == nil, last.Topic == "", last.Reported:
 		return ErrNotInService
+	case !c.Retired.IsZero():
+		return ErrRetired
 	case !last.Pauses, slices.ContainsFunc(c.Deployments, func(d contract.Deployment) bool { return !d.Pauses && d.IsUp(now) }):
 		return ErrDeaf
 	}

@@ -26,6 +26,8 @@ type Facts struct {
 	Interrupted map[string]bool
 	// Restore is the last restore of the store.
 	Restore whole.State
+	// Pauses has the consumers that are paused.
+	Pauses Pauses
 	// Reports are sorted newest first, and include [store.ReportsCurrent].
 	Reports []store.Reported
 	// Blocked counts the outbox messages that have been parked for long, and BlockedAt is when the first was, if known.
@@ -36,7 +38,7 @@ type Facts struct {
 }
 
 // Store is what [Gather] needs. It also asks for [store.DeferralReader], [store.Staleness], [store.ReportFinder],
-// [store.Streaming], [store.Grouping], [store.RecordLister], [Letters] and [store.ParkedCounter].
+// [store.Streaming], [store.Grouping], [store.Lifecycle], [store.RecordLister], [Letters] and [store.ParkedCounter].
 type Store interface {
 	store.Watched
 	// State is as in [store.Operator].
@@ -62,7 +64,9 @@ func Gather(ctx context.Context, st Store, reports store.ReportSet) (f Facts, er
 
 // Complete reads the other facts, once Whole, Outbox and Reports are set.
 func (f *Facts) Complete(ctx context.Context, st any) error {
-	for _, find := range []func(context.Context, any) error{f.FindStale, f.FindStreams, f.FindSagaLetters, f.FindInterrupted, f.CountBlocked, f.FindRestore, f.FindCalls} {
+	for _, find := range []func(context.Context, any) error{
+		f.FindStale, f.FindStreams, f.FindSagaLetters, f.FindInterrupted, f.CountBlocked, f.FindRestore, f.FindCalls, f.FindPauses,
+	} {
 		if err := find(ctx, st); err != nil {
 			return err
 		}

@@ -1,5 +1,5 @@
 // Package triage holds the diagnostics that the service, the metrics, the command and the console share: the rules of what
-// needs an operator (rules.go), what they are applied to (facts.go), how (needs.go, deferrals.go, sagas.go, jobs.go and restore.go), and their
+// needs an operator (rules.go), what they are applied to (facts.go), how (needs.go, deferrals.go, sagas.go, jobs.go, pauses.go and restore.go), and their
 // log (journal.go); the causes of dead letters (causes.go), errors without their data (pattern.go), the forecasts and
 // results of redrives (prospects.go), the history of an intent (story.go), and commands as they are suggested (shell.go).
 package triage
@@ -60,7 +60,8 @@ func (k Kind) counted(whose string, count int64, since time.Time) []Need {
 // Needs applies the rules, and returns what they find in their order.
 func (f Facts) Needs() []Need {
 	now := f.Whole.Now
-	needs := slices.Concat(f.ofConsumers(), f.ofBrakes(), f.ofClocks(), f.ofOutbox(), f.ofSweeps(), f.ofStale(), f.ofStreams(), OfDeferrals(now, f.Deferrals...), f.ofJobs(), f.ofRestore())
+	needs := slices.Concat(f.ofConsumers(), f.ofBrakes(), f.ofClocks(), f.ofOutbox(), f.ofSweeps(), f.ofStale(), f.ofStreams(),
+		OfDeferrals(now, f.Pauses.Excuse(f.Deferrals)...), f.ofPauses(), f.ofJobs(), f.ofRestore())
 	if open := f.Whole.OldestTransaction; LongTransaction.exceeded(open) {
 		needs = append(needs, LongTransaction.state("database", now.Add(-open), Age(open)))
 	}
@@ -87,7 +88,7 @@ func (f Facts) ofConsumers() (needs []Need) {
 		if UntakenSagas.exceeded(f.Whole.Now.Sub(one.DueAt)) {
 			needs = append(needs, UntakenSagas.counted(one.Name, one.Due, one.DueAt)...)
 		}
-		if Lags(one.Behind, f.Whole.Now.Sub(one.SeenAt)) && !IsRetired(f.Reports, one.Name) {
+		if Lags(one.Behind, f.Whole.Now.Sub(one.SeenAt)) && !IsRetired(f.Reports, one.Name) && !f.Pauses.Has(one.Name) {
 			needs = append(needs, Lagging.state(one.Name, time.Time{}, Age(one.Behind)))
 		}
 	}
@@ -97,7 +98,7 @@ func (f Facts) ofConsumers() (needs []Need) {
 func (f Facts) ofBrakes() (needs []Need) {
 	told := make(map[string]bool)
 	for _, one := range f.Reports {
-		if name := one.Consumer.Name; one.Settings.Braking && !one.Settings.Retired && alive(f.Whole.Now, one) && !told[name] {
+		if name := one.Consumer.Name; one.Settings.Braking && !one.Settings.Retired && alive(f.Whole.Now, one) && !told[name] && !f.Pauses.Has(name) {
 			told[name], needs = true, append(needs, Braking.state(name, time.Time{}))
 		}
 	}

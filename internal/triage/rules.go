@@ -14,6 +14,10 @@ const (
 	LateEffects     Kind = "late_effects"
 	GoneBack        Kind = "gone_back"
 	OpenRestore     Kind = "restore_open"
+	PauseIgnored    Kind = "pause_ignored"
+	PauseWindow     Kind = "pause_window"
+	PauseDrops      Kind = "pause_retention"
+	Paused          Kind = "paused"
 	ParkedSagas     Kind = "parked_sagas"
 	UntakenSagas    Kind = "no_saga_runner"
 	DeadMessages    Kind = "dead_messages"
@@ -92,6 +96,22 @@ var Rules = []Rule{{
 	Kind: OpenRestore, says: "a restore is under way: timeouts, jobs, earlier retries and delayed messages (%d) wait until the replay has caught up, and you end it", Urgent: true,
 	Next: "restore end --dry-run", Alert: generalAlert, Runbook: "restores",
 	Then: "Replay the messages, and have the senders send again. Then end the restore.",
+}, {
+	Kind: PauseIgnored, says: "is paused, but a process still handles its messages", Urgent: true,
+	Next: "consumers --deployments", Alert: generalAlert, Runbook: "pauses",
+	Then: "That process may be of a release without pauses. Stop it, or upgrade it.",
+}, {
+	Kind: PauseWindow, says: "a retry waits for the end of the pause, and %s", Urgent: true,
+	Next: "records list --status processing --consumer …", Alert: generalAlert, Runbook: "pauses",
+	Then: "Resume in time. After the window the call is not repeated, and you must find out its outcome.",
+}, {
+	Kind: PauseDrops, says: "its backlog is past half of the retention: %s", Urgent: true,
+	Next: "consumers resume --dry-run …", Alert: generalAlert, Runbook: "pauses",
+	Then: "What the broker drops is never handled. Resume, or raise the broker's retention and restart a process.",
+}, {
+	Kind: Paused, says: "is paused",
+	Next: "consumers resume --dry-run …", Alert: generalAlert, Runbook: "pauses",
+	Then: "Its messages and retries wait until you resume it. The trail says who has paused it, and why.",
 }, {
 	Kind: ParkedSagas, Noun: "parked sagas", one: "parked saga",
 	Next: "saga list …", Alert: "OnceboxSagasParked", Runbook: "parked-sagas",

@@ -42,7 +42,7 @@ func (f Facts) ofStreams() (needs []Need) {
 		}
 	}
 	for _, one := range f.Waits {
-		if waited := f.Whole.Now.Sub(one.Since); UnreadStream.exceeded(waited) {
+		if waited := f.Whole.Now.Sub(one.Since); UnreadStream.exceeded(waited) && !f.Pauses.Explain(one) {
 			needs = append(needs, UnreadStream.state(one.Group, one.Since, one.Stream, Age(waited)))
 		}
 	}

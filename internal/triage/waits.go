@@ -18,7 +18,7 @@ type Wait struct {
 	Next []string
 }
 
-// CleanUpWaits returns the waits of the clean-up, once Whole, Deferrals and Waits are set. They need not be faults: an idle
+// CleanUpWaits returns the waits of the clean-up, once Whole, Deferrals, Pauses and Waits are set. They need not be faults: an idle
 // consumer can't be told from one that is down.
 func (f Facts) CleanUpWaits() (waits []Wait) {
 	now := f.Whole.Now
@@ -32,7 +32,9 @@ func (f Facts) CleanUpWaits() (waits []Wait) {
 			}
 		}
 		// Its claims from after its progress less the retention stay, unless it has none that are due, or none at all.
-		if Unswept.exceeded(now.Sub(one.Progress)) && !one.Progress.IsZero() && one.Forgotten.Before(one.SeenAt) {
+		if own, paused := f.Pauses[one.Name]; paused {
+			add(own.Since.Add(-one.Retention), "it is paused, and its backlog needs them", Paused.next(one.Name)...)
+		} else if Unswept.exceeded(now.Sub(one.Progress)) && !one.Progress.IsZero() && one.Forgotten.Before(one.SeenAt) {
 			first := one.Progress.Add(-one.Retention)
 			if first.Before(one.Since) {
 				first = one.Since
@@ -47,6 +49,10 @@ func (f Facts) CleanUpWaits() (waits []Wait) {
 		}
 	}
 	for _, one := range f.Waits {
+		if f.Pauses.Explain(one) {
+			waits = append(waits, Wait{store.SweepStreams, one.Group, "its consumer is paused, and has yet to read " + one.Stream, one.Since, []string{"consumers"}})
+			continue
+		}
 		waits = append(waits, Wait{store.SweepStreams, one.Group, "this group has not read the old rows of " + one.Stream, one.Since, UnreadStream.next(one.Group)})
 	}
 	return waits

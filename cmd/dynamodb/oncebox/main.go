@@ -21,6 +21,7 @@ func main() {
 		Prepares: "Create the table, and turn its TTL on", Connect: connect, Examine: examineTable,
 		Refused: map[string]string{
 			"saga": program.NoSagas, "deferred": program.NoDeferral, "sweep status": program.NoSweeps, "versions": program.NoVersions,
+			"consumers pause": program.NoPauses, "consumers resume": program.NoPauses,
 			"restore": program.NoRestore,
 		},
 	}.Main()

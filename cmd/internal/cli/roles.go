@@ -13,10 +13,12 @@ import (
 var roles = []reflect.Type{
 	reflect.TypeFor[store.Auditing](),
 	reflect.TypeFor[store.ConsumerRetiring](),
+	reflect.TypeFor[store.Contracts](),
 	reflect.TypeFor[store.DeferralOperator](),
 	reflect.TypeFor[store.Expiring](),
 	reflect.TypeFor[store.Erasing](),
 	reflect.TypeFor[store.Forecasting](),
+	reflect.TypeFor[store.Lifecycle](),
 	reflect.TypeFor[store.Operator](),
 	reflect.TypeFor[store.Outbox](),
 	reflect.TypeFor[store.RecordLister](),

@@ -1,5 +1,5 @@
-// Package consumers is `oncebox consumers`. census.go joins what a store knows of each consumer, list.go prints that, and
-// retire.go ends one.
+// Package consumers is `oncebox consumers`. census.go joins what a store knows of each consumer, list.go prints that,
+// pause.go pauses and resumes one, and retire.go ends one.
 package consumers
 
 import (
@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -37,6 +38,8 @@ type consumer struct {
 	name     string
 	contract contract.Contract
 	revision int64
+	// pausedAt is zero unless it is paused.
+	pausedAt time.Time
 	// report is its last, if it has any, and tended the last sign of a retrier.
 	report store.Reported
 	tended time.Time
@@ -54,7 +57,7 @@ type group struct {
 
 func takeCensus(ctx context.Context, st store.Watched) (*census, error) {
 	c := &census{consumers: make(map[string]*consumer), others: make(map[string]string)}
-	for _, read := range []func(context.Context, store.Watched) error{c.readContracts, c.readReports, c.readDeferred, c.readOverview, c.readGroups} {
+	for _, read := range []func(context.Context, store.Watched) error{c.readContracts, c.readPauses, c.readReports, c.readDeferred, c.readOverview, c.readGroups} {
 		if err := read(ctx, st); err != nil {
 			return nil, err
 		}
@@ -87,7 +90,7 @@ func (c *census) readContracts(ctx context.Context, st store.Watched) error {
 	}
 	c.contracts = keeper
 	for _, one := range stored {
-		if strings.HasPrefix(one.Consumer, " ") { // no consumer has such a name; the outbox keeps its record under one
+		if strings.HasPrefix(one.Consumer, " ") { // no consumer has such a name; records of the whole store do
 			continue
 		}
 		own := c.of(one.Consumer)
@@ -95,6 +98,14 @@ func (c *census) readContracts(ctx context.Context, st store.Watched) error {
 			return fmt.Errorf("consumer %q: its stored contract is damaged: %w", one.Consumer, err)
 		}
 		own.revision = one.Revision
+	}
+	return err
+}
+
+func (c *census) readPauses(ctx context.Context, st store.Watched) error {
+	state, err := lifecycle.Load(ctx, st)
+	for name, since := range state.Paused {
+		c.of(name).pausedAt = since
 	}
 	return err
 }

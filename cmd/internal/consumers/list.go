@@ -20,6 +20,7 @@ const (
 	running = "running"
 	stopped = "stopped" // its last sign of life was the end of a process
 	silent  = "silent"  // it has given none lately: it is idle, down or removed
+	paused  = "paused"
 	retired = "retired"
 	ended   = "ended"  // of a deployment
 	former  = "former" // of a group whose consumer has another one now
@@ -33,6 +34,7 @@ type consumerView struct {
 	Types       []string         `json:"types"`
 	Reading     string           `json:"reading,omitempty"`
 	SeenAt      cli.Instant      `json:"seen_at"`
+	PausedAt    cli.Instant      `json:"paused_at"`
 	RetiredAt   cli.Instant      `json:"retired_at"`
 	Letters     int64            `json:"dead_letters"`
 	Deferred    int64            `json:"deferred"`
@@ -61,16 +63,16 @@ type groupView struct {
 func Command() *cobra.Command {
 	var withDeployments bool
 	command := &cobra.Command{
-		Use: "consumers", Short: "List consumers and their last signs of life, or retire one", Args: cli.NoArguments,
+		Use: "consumers", Short: "List consumers and their last signs of life; pause, resume or retire one", Args: cli.NoArguments,
 		Long: "List each consumer with its topic, types, deployments and last sign of life, and the groups of\n" +
 			"Postgres streams. Jobs and sagas are in `oncebox top`.\n\n" +
-			"A consumer is running, stopped, retired, or silent: without a sign of life for 5 minutes. A service\n" +
+			"A consumer is running, paused, stopped, retired, or silent: no sign of life for 5 minutes. A service\n" +
 			"gives one every minute. A consumer on a router of your own may give one only with a message, and has\n" +
 			"no deployments. READING is lenient if a consumer keeps the rules of release a31056e4.\n\n" +
 			"A group is former if its consumer has another Group now.",
 	}
 	command.Flags().BoolVar(&withDeployments, "deployments", false, "also list each deployment, as --json does")
-	command.AddCommand(retireCommand())
+	command.AddCommand(pauseCommand(), resumeCommand(), retireCommand())
 	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st store.Watched, _ []string) error {
 		all, err := takeCensus(ctx, st)
 		if err != nil {
@@ -108,6 +110,8 @@ func (c *census) views() []consumerView {
 
 func (c *consumer) state(now time.Time) string {
 	switch last := c.contract.Last(); {
+	case !c.pausedAt.IsZero():
+		return paused
 	case c.runs(now):
 		return running
 	case c.isRetired():
@@ -121,7 +125,7 @@ func (c *consumer) state(now time.Time) string {
 func (c *consumer) view(now time.Time) consumerView {
 	view := consumerView{
 		Consumer: c.name, State: c.state(now), SeenAt: cli.Instant(c.seen()), Letters: c.letters, Deferred: c.deferred,
-		Reading: string(c.contract.Reading), Deployments: []deploymentView{}, Groups: groupViews(c.groups, now),
+		Reading: string(c.contract.Reading), Deployments: []deploymentView{}, Groups: groupViews(c.groups, now), PausedAt: cli.Instant(c.pausedAt),
 	}
 	if view.State == retired {
 		view.RetiredAt = cli.Instant(c.contract.Retired)
@@ -162,6 +166,8 @@ func (g *group) state(now time.Time) string {
 	switch {
 	case g.Retired:
 		return retired
+	case slices.ContainsFunc(g.owners, func(own *consumer) bool { return !own.pausedAt.IsZero() && own.uses(g, now) }):
+		return paused
 	case g.runs(now):
 		return running
 	case len(g.owners) > 0 && !slices.ContainsFunc(g.owners, func(own *consumer) bool { return own.uses(g, now) }):

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -48,7 +49,7 @@ func retireCommand() *cobra.Command {
 			"Its dead letters and deferred messages are only copies, and must be gone or go with --drop.\n\n" +
 			"Its claims, versions and place in each stream are kept. If it runs again, it is no longer retired,\n" +
 			"goes on from there, and logs that it may have missed rows. Groups, durables and queues at other\n" +
-			"brokers are left alone: delete them there.",
+			"brokers are left alone: delete them there. If the consumer is paused, that ends.",
 	}
 	command.Flags().StringVar(&stream, "stream", "", "retire only the group of this name in this stream, given by its table or topic")
 	command.Flags().BoolVar(&drop, "drop", false, "drop its dead letters and deferred messages; they are never handled")
@@ -179,6 +180,9 @@ func (r *retirement) losses() (lines []string) {
 	for _, g := range r.chosen {
 		lines = append(lines, fmt.Sprintf("group %q of %s, with %s", g.Name, g.Stream, count(g.Unread, "unread row")))
 	}
+	if own := r.consumer; own != nil && !own.pausedAt.IsZero() {
+		lines = append(lines, "its pause")
+	}
 	if own := r.consumer; own != nil && own.deferred > 0 {
 		lines = append(lines, count(own.deferred, "deferred message"))
 	}
@@ -266,6 +270,9 @@ func (r *retirement) change(ctx context.Context, st retiring, order store.Retire
 	err := st.RetireConsumer(ctx, order)
 	if err == nil && own != nil && own.letters > 0 {
 		err = r.dropLetters(ctx, st, order)
+	}
+	if err == nil && own != nil && !own.pausedAt.IsZero() {
+		_, err = lifecycle.Resume(ctx, st, lifecycle.Order{Consumer: own.name, Who: order.Who, Why: order.Why, Now: r.now})
 	}
 	if err != nil {
 		return fmt.Errorf("%w; run the command again to finish", err)

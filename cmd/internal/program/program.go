@@ -160,6 +160,7 @@ func Grace() (time.Duration, error) {
 const (
 	NoSagas    = "this store has no sagas; for the steps of a leased handler, see `oncebox records list`"
 	NoDeferral = "this store defers nothing: a failed message stays with the broker, which redelivers it; after its last attempt, see `oncebox dead list`"
+	NoPauses   = "on Redis and DynamoDB, the claims that a paused consumer's backlog needs would expire; stop its processes instead"
 	NoRestore  = "this store holds nothing back during a replay; use `oncebox claims distrust --all`"
 	NoVersions = "this store keeps no versions, so no message is stale"
 	NoSweeps   = "what is old expires by itself, so no sweep is recorded; `oncebox doctor` checks the store"

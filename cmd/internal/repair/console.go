@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/console"
 	"github.com/oncebox/oncebox/internal/reach/loopback"
+	"github.com/oncebox/oncebox/internal/wrapper"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -85,7 +86,7 @@ func serveConsole(command *cobra.Command, s *cli.Session, st console.Roles, port
 // others.
 func named(st console.Roles, database string) console.Roles {
 	if whole, is := st.(console.Store); is {
-		return namedStore{whole, database}
+		return namedStore{whole, wrapper.Around(st), database}
 	}
 	return st
 }
@@ -93,6 +94,7 @@ func named(st console.Roles, database string) console.Roles {
 // namedStore is a store whose commands name its database, when that is one of several.
 type namedStore struct {
 	console.Store
+	wrapper.Own
 	database string
 }
 

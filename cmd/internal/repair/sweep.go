@@ -190,6 +190,9 @@ func sweepStatusCommand() *cobra.Command {
 		if facts.Waits, err = triage.StreamWaitsOf(ctx, st); err != nil {
 			return err
 		}
+		if facts.Pauses, err = triage.PausesOf(ctx, st, facts.Whole); err != nil {
+			return err
+		}
 		views, rows := []partView{}, cli.Table{{"PART", "SWEPT", "AGO", "FORGOTTEN EVER", "HOLDS"}}
 		for _, one := range facts.Whole.Sweeps {
 			view := cli.ViewOfSweep(one, facts.Whole.Now)

@@ -101,6 +101,9 @@ func (v View) text() string {
 		if one.Observes {
 			name += " (observes)"
 		}
+		if one.Paused {
+			name += " (paused)"
+		}
 		row := []any{mark, name, one.Claims, one.Behind, one.SeenAgo, one.Processing, one.Stuck, one.Unresolved, one.Letters}
 		if sagas {
 			row = append(row, one.Sagas, one.Parked)

@@ -34,6 +34,7 @@ type View struct {
 type topConsumerView struct {
 	Name       string    `json:"consumer"`
 	Observes   bool      `json:"observes,omitempty"`
+	Paused     bool      `json:"paused,omitempty"`
 	Claims     *cli.Rate `json:"claims_per_second"`
 	Behind     cli.Age   `json:"behind_seconds"`
 	SeenAgo    cli.Age   `json:"seen_ago_seconds"`
@@ -51,7 +52,7 @@ func (c topConsumerView) waiting() int64 {
 	if !c.Observes {
 		count += c.Stuck + c.Unresolved
 	}
-	if triage.Lags(time.Duration(c.Behind), time.Duration(c.SeenAgo)) {
+	if c.Paused || triage.Lags(time.Duration(c.Behind), time.Duration(c.SeenAgo)) {
 		count++
 	}
 	return count
@@ -104,7 +105,7 @@ func (w *watch) view(now look) View {
 		view.Consumers = append(view.Consumers, topConsumerView{
 			Name: one.Name, Observes: one.Shadow, Claims: rates[processOf{consumer: one.Name, shadow: one.Shadow}],
 			Behind: cli.Age(one.Behind), SeenAgo: cli.Since(whole.Now, one.SeenAt), Processing: one.Processing, Stuck: one.Stuck,
-			Unresolved: one.Unresolved, Letters: one.Letters, Sagas: one.Sagas, Parked: one.Parked,
+			Unresolved: one.Unresolved, Letters: one.Letters, Sagas: one.Sagas, Parked: one.Parked, Paused: !one.Shadow && now.Pauses.Has(one.Name),
 		})
 	}
 	for _, one := range whole.Sweeps {

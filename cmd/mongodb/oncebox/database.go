@@ -27,7 +27,10 @@ const reachedWithin = 10 * time.Second
 // database is the store on MongoDB, with what commands ask of it beyond the roles of package store.
 type database struct{ *mongodb.Store }
 
-var _ relay.Store = database{}
+var (
+	_ relay.Store     = database{}
+	_ store.Lifecycle = database{}
+)
 
 // connect omits the address from its errors.
 func connect(command *cobra.Command, url string, use func(database) error) error {

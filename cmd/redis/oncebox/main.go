@@ -29,6 +29,7 @@ func main() {
 		Prepares: "Check the servers; nothing has to be created", Connect: connect, Examine: examineServers,
 		Refused: map[string]string{
 			"saga": program.NoSagas, "deferred": program.NoDeferral, "sweep status": program.NoSweeps, "versions": program.NoVersions,
+			"consumers pause": program.NoPauses, "consumers resume": program.NoPauses,
 			"restore": program.NoRestore, "outbox": noOutbox, "relay": noOutbox, "resend": directly, "dead redrive": directly,
 			"dead book": "this store has no transaction to book in; see `oncebox records list`",
 		},

@@ -1,0 +1,187 @@
+package triage
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/lifecycle"
+	"github.com/oncebox/oncebox/store"
+)
+
+// Pause is that of one consumer, or one that an operator considers.
+type Pause struct {
+	// Since is when it began, and Oldest the estimated time of the oldest message that waits.
+	Since, Oldest time.Time
+
+	last contract.Deployment
+	// open are the consumer's records that have not ended.
+	open []store.RecordState
+}
+
+// PauseOf describes a pause that begins at since.
+func PauseOf(consumer string, signed *contract.Contract, whole store.Overview, since time.Time) Pause {
+	p := Pause{Since: since, Oldest: since}
+	if last := signed.Last(); last != nil {
+		p.last = *last
+	}
+	for _, one := range whole.Consumers {
+		if one.Name == consumer && !one.Shadow {
+			p.Oldest = since.Add(-max(one.Behind, 0))
+		}
+	}
+	return p
+}
+
+// DropsAt returns from when the broker may drop unread messages for their age; zero if it has no such limit.
+func (p Pause) DropsAt() time.Time {
+	if p.last.Backlog.Keeps <= 0 {
+		return time.Time{}
+	}
+	return p.Oldest.Add(p.last.Backlog.Keeps)
+}
+
+// Limit names what else may drop unread messages, or is empty.
+func (p Pause) Limit() string { return p.last.Backlog.Limit }
+
+// Outlook says when the broker drops unread messages.
+func (p Pause) Outlook(now time.Time) string {
+	var parts []string
+	switch at := p.DropsAt(); {
+	case at.After(now):
+		parts = append(parts, "the broker drops unread messages in about "+Age(at.Sub(now)))
+	case !at.IsZero():
+		parts = append(parts, "the broker may be dropping unread messages already")
+	}
+	if p.Limit() != "" {
+		parts = append(parts, p.Limit()+" may drop messages at any time")
+	}
+	return cmp.Or(strings.Join(parts, ", and "), "no limit is known by which the broker drops unread messages")
+}
+
+// Pauses are those of a store, by the names of their consumers.
+type Pauses map[string]Pause
+
+// PausesOf takes one read, and another for each pause.
+func PausesOf(ctx context.Context, st any, whole store.Overview) (Pauses, error) {
+	state, err := lifecycle.Load(ctx, st)
+	if err != nil {
+		return nil, err
+	}
+	all := make(Pauses)
+	for name, since := range state.Paused {
+		signed, err := lifecycle.ContractOf(ctx, lifecycle.RoleOf(st), name)
+		if err != nil {
+			return nil, err
+		}
+		all[name] = PauseOf(name, signed, whole, since)
+	}
+	return all, nil
+}
+
+// Has reports whether a consumer is paused.
+func (all Pauses) Has(consumer string) bool { return !all[consumer].Since.IsZero() }
+
+// Explain reports whether the clean-up of a stream waits for the group of a paused consumer.
+func (all Pauses) Explain(wait store.StreamWait) bool {
+	for name, one := range all {
+		if cmp.Or(one.last.Group, name) == wait.Group && strings.HasSuffix(strings.TrimSuffix(wait.Stream, `"`), "watermill_"+one.last.Topic) {
+			return true
+		}
+	}
+	return false
+}
+
+// Excuse returns deferrals in which the retries of paused consumers are not late.
+func (all Pauses) Excuse(deferrals []store.Deferrals) []store.Deferrals {
+	deferrals = slices.Clone(deferrals)
+	for i := range deferrals {
+		if one := &deferrals[i]; all.Has(one.Consumer) {
+			one.Unretried, one.Overdue, one.Retrying = 0, 0, 0
+		}
+	}
+	return deferrals
+}
+
+// mostOpen is the largest page of [store.RecordLister].ListRecords.
+const mostOpen = 1000
+
+// FindPauses sets Pauses, once Whole is set.
+func (f *Facts) FindPauses(ctx context.Context, st any) (err error) {
+	if f.Pauses, err = PausesOf(ctx, st, f.Whole); err != nil {
+		return err
+	}
+	lister, lists := st.(store.RecordLister)
+	for name, one := range f.Pauses {
+		if !lists || !one.last.Leased {
+			continue
+		}
+		if one.open, err = lister.ListRecords(ctx, store.RecordQuery{Consumer: name, Which: store.ChooseProcessing}, mostOpen); err != nil {
+			return err
+		}
+		f.Pauses[name] = one
+	}
+	return nil
+}
+
+func (f Facts) ofPauses() (needs []Need) {
+	now := f.Whole.Now
+	for name, one := range f.Pauses {
+		paused := Paused.state(name, one.Since)
+		switch at := one.DropsAt(); {
+		case !at.IsZero() && isHalfOver(one.Oldest, at, now):
+			needs = append(needs, PauseDrops.state(name, one.Oldest, one.Outlook(now)))
+		case !at.IsZero(), one.Limit() != "":
+			paused.What += "; " + one.Outlook(now)
+		}
+		reports := slices.DeleteFunc(slices.Clone(f.Reports), func(r store.Reported) bool { return r.Consumer.Name != name || r.Consumer.Shadow })
+		if slices.ContainsFunc(reports, func(r store.Reported) bool { return alive(now, r) && one.isIgnoredIn(r) }) {
+			needs = append(needs, PauseIgnored.state(name, one.Since))
+		}
+		if window := one.window(now, len(reports) > 0 && reports[0].Settings.Recovery == string(dedup.SafeToRepeat)); window != "" {
+			needs = append(needs, PauseWindow.state(name, one.Since, window))
+		}
+		needs = append(needs, paused)
+	}
+	return needs
+}
+
+func isHalfOver(from, until, now time.Time) bool { return now.Sub(from) > until.Sub(now) }
+
+// reportedWithin is the time in which a process obeys a pause, and stores the report of its last handler.
+const reportedWithin = time.Minute
+
+// isIgnoredIn relies on this: a process reports only when it gets a message.
+func (p Pause) isIgnoredIn(report store.Reported) bool {
+	return report.Settings.Front == "messages" && report.At.Sub(p.Since) > reportedWithin+report.Settings.HandlerTimeout
+}
+
+// window says which window a waiting retry may miss, or returns "". repeats means that the consumer's recovery is SafeToRepeat. No store
+// has the length of that window, so it counts from its start.
+func (p Pause) window(now time.Time, repeats bool) string {
+	var first time.Time
+	unknown := false
+	for _, one := range p.open {
+		if runs := !one.Record.Released && one.Record.LockedUntil.After(now); runs || one.Consumer.Shadow {
+			continue
+		}
+		unknown = unknown || !one.Record.Released
+		// The end also comes with an error. One before the pause is not its fault.
+		if until, _ := one.Repeatable(); until.After(p.Since) && isHalfOver(one.CreatedAt, until, now) {
+			first = earlier(first, until)
+		}
+	}
+	switch {
+	case first.After(now):
+		return "a provider forgets its call in " + Age(first.Sub(now))
+	case !first.IsZero():
+		return "a provider may have forgotten its call"
+	case unknown && repeats:
+		return "its window of SafeToRepeat runs out meanwhile"
+	}
+	return ""
+}
