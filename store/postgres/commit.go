@@ -102,8 +102,14 @@ type trip struct {
 	after         int   // how many come after COMMIT
 }
 
+// usualTrip is room for the statements of most round trips.
+const usualTrip = 4
+
 // put adds statements.
 func (t *trip) put(by int, steps ...step) {
+	if t.Len() == 0 && len(steps) > 0 {
+		t.QueuedQueries, t.by = make([]*pgx.QueuedQuery, 0, usualTrip), make([]int, 0, usualTrip)
+	}
 	for _, one := range steps {
 		t.Queue(one.sql, one.args...)
 		t.by = append(t.by, by)

@@ -164,7 +164,7 @@ func (u *unit) open(ctx context.Context, first func(batch *pgx.Batch)) error {
 	if err != nil {
 		return err
 	}
-	var batch pgx.Batch
+	batch := pgx.Batch{QueuedQueries: make([]*pgx.QueuedQuery, 0, usualTrip)}
 	batch.BeginTx(db.BeginAt(u.level))
 	first(&batch)
 	results := conn.Conn().SendBatch(ctx, &batch)

@@ -52,8 +52,11 @@ func (c Call) Queue(batch *pgx.Batch) {
 		defer batch.Queue(RestoreScans)
 	}
 	queued := batch.Queue(c.SQL, c.Args...)
-	if c.Each != nil {
-		queued.Query(func(rows pgx.Rows) error { return eachRow(rows, c.Each) })
+	if each := c.Each; each != nil {
+		queued.Fn = func(results pgx.BatchResults) error {
+			rows, _ := results.Query() //nolint:sqlclosecheck // eachRow closes them, and returns their error
+			return eachRow(rows, each)
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package records
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
@@ -129,6 +130,13 @@ func (r *recordRow) answer() (store.Answer, error) {
 func encodeHeader(header map[string][]string) any {
 	if len(header) == 0 {
 		return nil
+	}
+	changes, plain := func(text string) bool { return db.EncodeText(text) != text }, true
+	for name, values := range header {
+		plain = plain && values != nil && !changes(name) && !slices.ContainsFunc(values, changes)
+	}
+	if plain {
+		return db.EncodeObject(header)
 	}
 	safe := make(map[string][]string, len(header))
 	for name, values := range header {

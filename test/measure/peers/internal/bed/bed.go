@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncebox/oncebox/internal/testing/roundtrips"
@@ -87,6 +88,9 @@ func (b *Bed) Close(ctx context.Context) error {
 	}
 	_, topicsErr := b.cluster.DeleteTopics(ctx, b.topics...)
 	_, err := b.cluster.DeleteGroups(ctx, b.groups...)
+	if errors.Is(err, kerr.CoordinatorNotAvailable) { // no group was ever joined
+		err = nil
+	}
 	for schema := range b.schemas {
 		err = errors.Join(err, b.DropTables(ctx, schema))
 	}
