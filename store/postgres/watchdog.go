@@ -61,7 +61,7 @@ func (w *watchdog) release(one *holder) {
 
 // seen notes that the batch does not wait unnoticed.
 func (h *holder) seen() {
-	if h.unseen != nil {
+	if h.unseen != nil && !h.waited.Load() {
 		h.unseen.Reset(longestUnseen)
 	}
 }
@@ -119,8 +119,8 @@ func (h *holder) endWait(ctx context.Context, on db.Session) error {
 	if h.released {
 		return nil
 	}
-	if h.waited.Swap(true) { // a handler that tries again would keep the locks of its batch
-		h.stopHandlers()
+	if !h.waited.Swap(true) { // a handler that keeps trying would hold its batch up
+		h.unseen.Reset(5 * brief)
 	}
 	_, err := on.Exec(ctx, cancelWaiting, []any{h.process, h.id})
 	return err

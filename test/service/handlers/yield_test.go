@@ -188,6 +188,15 @@ func TestBatch_ThatMeetsALockEndsAsSingleMessagesDo(t *testing.T) {
 			}
 			return ctx.Err()
 		}},
+		"retried in vain": {"pgx sql pq", givesWay, "", func(ctx context.Context) error {
+			for ctx.Err() == nil {
+				if runOnEither(ctx, credit) == nil {
+					return nil
+				}
+			}
+			assert.ErrorIs(t, context.Cause(ctx), context.Canceled, "it must not have to wait for its timeout")
+			return ctx.Err()
+		}},
 		"hidden errors": {"pq", givesWay, "", inSavepoint},
 	} {
 		for driver := range strings.FieldsSeq(one.drivers) {
