@@ -141,7 +141,7 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 		err = c.creator.Ensure(ctx, to.Topic)
 	}
 	if err == nil {
-		err = c.place(ctx, to, feedback.SubscriptionOf(ctx).Position)
+		err = despiteElections(ctx, func() error { return c.place(ctx, to, feedback.SubscriptionOf(ctx).Position) })
 	}
 	if err != nil {
 		return nil, err

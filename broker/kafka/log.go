@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/horizon"
 )
 
@@ -38,6 +39,21 @@ func (c *connection) Backlog(ctx context.Context, topic string) (found horizon.B
 
 func isCompacted(settings map[string]string) bool {
 	return strings.Contains(settings["cleanup.policy"], "compact")
+}
+
+// The client does not wait for each election, such as those for the topic of offsets, which a cluster makes for its first group.
+const (
+	longestElection = 30 * time.Second
+	askEvery        = 250 * time.Millisecond
+)
+
+// despiteElections asks again while a group has no coordinator, or a partition no leader.
+func despiteElections(ctx context.Context, ask func() error) error {
+	for began := time.Now(); ; {
+		if err := ask(); !kerr.IsRetriable(err) || time.Since(began) > longestElection || !deadline.Sleep(ctx, askEvery) {
+			return err
+		}
+	}
 }
 
 // idOf returns "" for a topic that is missing.
@@ -68,6 +84,11 @@ func (c *connection) committed(ctx context.Context, group, topic string) (map[in
 
 // Position is never beyond an open transaction, whose records are still to come; see [horizon.Log].
 func (c *connection) Position(ctx context.Context, group, topic string, from time.Time) (at horizon.Position, err error) {
+	err = despiteElections(ctx, func() error { at, err = c.findPosition(ctx, group, topic, from); return err })
+	return at, err
+}
+
+func (c *connection) findPosition(ctx context.Context, group, topic string, from time.Time) (at horizon.Position, err error) {
 	id, err := c.idOf(ctx, topic)
 	if id == "" {
 		return at, err
