@@ -67,7 +67,8 @@ var layers = []*layer{
 	{
 		name: "brokers", servers: allBrokers + " sqs", programs: forBrokers,
 		packages: `consumer/kafka consumer/amqp consumer/sqlqueue consumer/redis outbox/sink/...
-			test/e2e test/e2e/redrive test/service test/service/pb test/service/guards test/faults/crash test/faults/surroundings test/random/order test/operations/logs`,
+			test/e2e test/e2e/redrive test/service test/service/pb test/service/guards test/service/lifecycle
+			test/faults/crash test/faults/surroundings test/random/order test/operations/logs`,
 		subjects: `broker/... consumer/kafka consumer/nats consumer/amqp consumer/sqlqueue consumer/redis consumer/internal/subscription
 			consumer/sqs outbox/sink/...`,
 	},
@@ -85,7 +86,7 @@ var layers = []*layer{
 	{
 		name: "mongodb", servers: "mongodb mongodb-sharded nats kafka", programs: []programs.Program{programs.MongoDB, programs.Java},
 		packages: "store/mongodb cmd/mongodb/... test/random/differential/mongodb test/faults/cluster test/service/mongodb",
-		guests:   map[string]string{"test/faults/crash": `\w+_OnMongoDB`, "test/compat/layouts": `\w+_OnMongoDB`, "test/http/endpoints": `\w+_OnMongoDB`},
+		guests:   map[string]string{"test/faults/crash": `\w+_OnMongoDB`, "test/compat/layouts": `\w+_OnMongoDB`, "test/http/endpoints": `\w+_OnMongoDB`, "test/service/lifecycle": `\w+_OnMongoDB`},
 		subjects: "store/mongodb cmd/mongodb/... " + ofEveryStore,
 	},
 	{
@@ -128,11 +129,15 @@ var borrowed = map[string]string{
 // ofTheService are the packages that only a running service shows.
 const ofTheService = ". broker/... internal/msgtype/... internal/contract/..."
 
+// ofTheLifecycle are the parts of pauses, start points and rebuilds.
+const ofTheLifecycle = "internal/lifecycle internal/rebuild internal/contract/deployment internal/engine/feedback internal/engine/lineage.go"
+
 // writtenFor are the tests that stand elsewhere than the packages or files that they are about. A change to those runs
 // them in full.
 var writtenFor = map[string]map[string]string{
 	ofTheService:            {"test/service": "Test", "test/service/guards": "Test", "test/random/histories": "Test", "test/random/histories/upgrades": "Test", "cmd/internal/design/files": "TestMake_"},
 	"internal/engine/...":   {"test/service/guards": "Test", "consumer": "Test", "consumer/httpguard": "Test"},
+	ofTheLifecycle:          {"test/service/lifecycle": "Test"},
 	"consumer/consumertest": {"test/service": "TestBilling_ TestPayments_", "cmd/internal/design/files": "TestMake_"},
 	"consumer/httpguard":    {"test/http/endpoints": "Test"},
 	"dedup/provider":        {"test/faults/crash": "TestPay_[^O]", "test/random/calls": "Test", "test/random/histories/upgrades": "Test"},
@@ -168,6 +173,7 @@ var shortForms = map[string]string{
 	"test/random/histories":          "TestHistories_",
 	"test/random/histories/upgrades": "TestUpgrades_Keep",
 	"test/service/guards":            "TestTable_",
+	"test/service/lifecycle":         "TestPause_Retries TestStart_Two TestRebuild_InPlace",
 	"test/service/lambda":            "TestLambda_(Answers|Holds|Instances|TheScheduled|Starts)",
 	"examples/lambda":                "TestFunction_IsOneFile",
 	"test/faults/failover":           "TestRelay_",
