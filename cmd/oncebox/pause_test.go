@@ -130,3 +130,13 @@ func TestPause_WarnsOfSafeToRepeatOnceARetryWaits(t *testing.T) {
 	out, _ = b.do(cli.StatusFound, "stuck")
 	require.Contains(t, out, "SafeToRepeat")
 }
+
+func TestPause_NeedsOnlyTheGrantsOfAnOperator(t *testing.T) {
+	b := setup(t)
+	b.signLeased("billing", true)
+	operator := role(t, b.db, "operator")
+	grant(t, b.db, "--role", operator, "--for", "operator")
+	as(t, b.db, operator)
+	b.do(0, "consumers", "pause", "billing", "--why", "rates")
+	b.do(0, "consumers", "resume", "billing", "--why", "corrected")
+}
