@@ -29,7 +29,7 @@ func (o *operator) draw(file, scheme string, width, height int64) {
 func TestPicture(t *testing.T) {
 	o := sitDown(t, serve(t, "/", setup(t, &brokenshop.Config{Letters: 365}).pages)+"/")
 	o.open("letters")
-	o.draw("../../../docs/console.png", "light", 1180, 800)
+	o.draw("../../../docs/console.png", "light", 1180, 770)
 }
 
 // TestGallery draws each page into the folder ONCEBOX_GALLERY, to be looked at.
