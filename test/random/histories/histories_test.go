@@ -13,9 +13,9 @@ import (
 func TestHistories_EachMessageEndsAsPromised(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	err := run(t.Context(), settings{histories: extent.Of(12, 60), seed: extent.Seed(t), workers: extent.Of(6, 12)}, &out)
+	err := run(t.Context(), settings{histories: extent.Of(12, 60), lifecycles: 4, seed: extent.Seed(t), workers: extent.Of(10, 16)}, &out)
 	require.NoError(t, err, out.String())
-	require.Regexp(t, `handled=[1-9].*\nHISTORIES histories=\d+ refused=\d+ vanished=0 doubled=0 reordered=0 stalled=0\n$`, out.String())
+	require.Regexp(t, `handled=[1-9].*\nHISTORIES histories=\d+ refused=\d+ vanished=0 doubled=0 reordered=0 stalled=0 forbidden=0( [a-z-]+=[1-9]\d*){7}\n$`, out.String())
 }
 
 // Each story is right, until a trigger makes the database break a promise.
@@ -76,9 +76,11 @@ func TestJudge_LetsARedrivenLetterJoinTheEndOfAHeldKey(t *testing.T) {
 func TestStory_IsReplayedAsItIsPrinted(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(200) {
-		again, err := parse(draw(seed).String())
-		require.NoError(t, err)
-		require.Equal(t, draw(seed).String(), again.String())
+		for _, s := range []story{draw(seed), lifecycles.draw(seed)} {
+			again, err := parse(s.String())
+			require.NoError(t, err)
+			require.Equal(t, s.String(), again.String())
+		}
 	}
 }
 
