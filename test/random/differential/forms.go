@@ -23,6 +23,8 @@ type form struct {
 	refusal string
 	// typed means that its producer uses package cqrs, which puts a message's type into the metadata.
 	typed bool
+	// skipsBacklog means that it must not handle what the topic holds at its first start.
+	skipsBacklog bool
 	// command makes a message a saga's command, and refusals returns the commands that were answered so. Both are nil for other forms.
 	command  func(w *wiring, msg *message.Message)
 	refusals func(ctx context.Context, t *trial) ([]delivery, error)

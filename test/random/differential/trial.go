@@ -106,6 +106,9 @@ func (b *bed) judge(ctx context.Context, p program) (_ result, err error) {
 // run returns when all messages are acked and the service has stopped, or with errStalled.
 func (t *trial) run(ctx context.Context) error {
 	waves := t.waves()
+	if t.skipsBacklog {
+		waves = slices.Insert(waves, 0, []order{{number: 99}}) // the reference never gets it
+	}
 	if err := t.bed.publish(ctx, t.plan, waves[0]); err != nil {
 		return err
 	}
@@ -117,6 +120,12 @@ func (t *trial) run(ctx context.Context) error {
 	var later []func(ctx context.Context, s *service) error
 	for _, wave := range waves[1:] {
 		later = append(later, func(ctx context.Context, _ *service) error { return t.bed.publish(ctx, t.plan, wave) })
+	}
+	if t.skipsBacklog {
+		publish := later[0]
+		later[0] = func(ctx context.Context, s *service) error { // a replay must not send the backlog again
+			return errors.Join(t.bed.exec(ctx, `DELETE FROM watermill_orders`), publish(ctx, s))
+		}
 	}
 	for later = append(later, t.afterwards...); ; {
 		switch running, err := s.drain(ctx); {

@@ -30,6 +30,11 @@ var wholeForms = []*option{
 	whole("service-handle-all-two-types", 4, form{routes: billing, typed: true, kinds: kindsAreIntents},
 		handler{consumer: "billing", book: "billing", takesAll: true}, handler{consumer: "billing", book: "billing", takesAll: true, ofPaid: true}),
 	whole("service-handle-all-sorted", 4, form{routes: billing}, handler{consumer: "billing", book: "billing", takesAll: true, sorts: true}),
+	whole("service-start-now", 2, form{routes: billing, skipsBacklog: true}, handler{consumer: "billing", book: "billing", outset: func(c *oncebox.Settings) { c.StartNow = true }}),
+	whole("service-start-at", 2, form{routes: billing}, handler{consumer: "billing", book: "billing", outset: func(c *oncebox.Settings) { c.StartAt = time.Unix(0, 0) }}),
+	// It is rare because it waits 5 s at its start.
+	whole("service-rebuild", 1, form{routes: billing}, handler{consumer: "billing", book: "billing", outset: rebuilds}),
+	whole("service-republish", 2, form{routes: billing}, handler{consumer: "billing", book: "billing", outset: func(c *oncebox.Settings) { rebuilds(c); c.Republish = true }}),
 	endpointForm("endpoint", 5, plainHTTP),
 	endpointForm("endpoint-late", 3, lateHTTP),
 	endpointForm("endpoint-grpc", 2, grpc),
@@ -55,7 +60,12 @@ type handler struct {
 	group          bool // it is a group of package cqrs, with both types
 	ignores        []string
 	reading        oncebox.Reading
+	outset         func(c *oncebox.Settings) // says where its consumer begins; may be nil
 }
+
+// rebuilds names a consumer that has handled nothing, so every event is still to be published. It needs StartAt because the rows of
+// earlier programs are deleted.
+func rebuilds(c *oncebox.Settings) { c.Rebuilds, c.StartAt = "former-billing", time.Unix(0, 0) }
 
 func whole(name string, weight int, f form, all ...handler) *option {
 	f.whole = func(s *service) func(context.Context) error {
@@ -92,6 +102,9 @@ func build[Tx any](s *service, db oncebox.Database[Tx], all []handler) *oncebox.
 	whole.Configure(func(c *oncebox.Settings) {
 		c.Config, c.Batch, c.Middleware, c.Ignore = s.config(c.Name), s.batch, s.inside, all[0].ignores
 		c.Reading = all[0].reading
+		if all[0].outset != nil {
+			all[0].outset(c)
+		}
 		if all[0].commands {
 			c.AnswerTopic = answerTopic
 		}
