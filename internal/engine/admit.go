@@ -44,6 +44,7 @@ func (c *Core) deliver(ctx context.Context, d *delivery, handle func(ctx context
 	}
 	d.letter = c.letterOf(d.message)
 	ctx = c.arrive(ctx, d)
+	d.letter.Metadata = c.withFirstStamp(d, d.letter.Metadata)
 	refused := c.admit(ctx, d)
 	switch {
 	case errors.Is(refused, errForeignRedrive):

@@ -283,6 +283,7 @@ func (c *Core) deferredAs(d *delivery, raw feedback.Envelope) store.Deferred {
 		message.Place = d.origin.Place[:]
 	}
 	message.ID = deferredID(message, d.claim.Fingerprint)
+	message.Metadata = c.withFirstStamp(d, message.Metadata)
 	return message
 }
 

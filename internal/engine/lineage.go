@@ -5,8 +5,11 @@ import (
 	"context"
 	"encoding/hex"
 	"fmt"
+	"maps"
+	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/store"
 )
@@ -61,7 +64,8 @@ func (c *Transactional) inLineage(b *batch, tx store.Batch, all []*delivery, run
 // wasSent reports whether another consumer of the lineage has sent the events of a message. If not, the transaction of ctx may.
 func (c *Transactional) wasSent(ctx context.Context, of *rebuild.Lineage, d *delivery) (bool, error) {
 	claim := store.Claim{At: d.claim.At, Scope: d.claim.Scope}
-	old, failed := d.stamp.Before(of.Before), false
+	stamp := d.firstStamp()
+	old, failed := stamp.Before(of.Before), false
 	for _, name := range of.Earlier {
 		claim.Consumer.Name = name
 		claim.ID, _ = dedup.NewClaimID(name, d.key) // both have made claims before
@@ -70,9 +74,9 @@ func (c *Transactional) wasSent(ctx context.Context, of *rebuild.Lineage, d *del
 			return true, err
 		}
 		skew := min(ClockSkew, cmp.Or(of.Retention, c.config.Retention)/2)
-		old, failed = old || !forgotten.IsZero() && d.stamp.Before(forgotten.Add(skew)), failed || held != nil
+		old, failed = old || !forgotten.IsZero() && stamp.Before(forgotten.Add(skew)), failed || held != nil
 	}
-	if old && !failed && !d.stamp.IsZero() {
+	if old && !failed && !stamp.IsZero() {
 		return true, nil
 	}
 	name := digest("oncebox lineage 1", of.Root)
@@ -83,4 +87,25 @@ func (c *Transactional) wasSent(ctx context.Context, of *rebuild.Lineage, d *del
 		return true, errRivalSends
 	}
 	return held != nil, err
+}
+
+// firstStamp returns the timestamp with which the message has first come from the broker, or zero. A retry has none, and a redrive a new one.
+func (d *delivery) firstStamp() time.Time {
+	if d.due() != nil || d.message.isRedriven() {
+		if kept, err := time.Parse(time.RFC3339Nano, d.message.Metadata[headers.FirstStamp]); err == nil {
+			return kept
+		}
+	}
+	return d.stamp
+}
+
+// withFirstStamp returns the metadata with which a message is stored. Only a rebuild needs its age later.
+func (c *Core) withFirstStamp(d *delivery, metadata map[string]string) map[string]string {
+	if of := c.lineage(); of == nil || len(of.Earlier) == 0 || d.firstStamp().IsZero() {
+		return metadata
+	}
+	kept := make(map[string]string, len(metadata)+1)
+	maps.Copy(kept, metadata)
+	kept[headers.FirstStamp] = d.firstStamp().UTC().Format(time.RFC3339Nano)
+	return kept
 }

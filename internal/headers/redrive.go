@@ -13,6 +13,9 @@ const Redrive = "oncebox_redrive"
 // Lane is the header of a dead letter that has its lane of deferred messages, in hexadecimal.
 const Lane = "oncebox_lane"
 
+// FirstStamp is the header that keeps the broker's timestamp, in RFC 3339, with a deferred message or a dead letter of a rebuild.
+const FirstStamp = "oncebox_first_stamp"
+
 // Copy describes a message that a redrive has sent.
 type Copy struct {
 	// Consumer is the name of the consumer that the copy is for. It is empty if the copy is for every reader.

@@ -62,9 +62,9 @@ func (s State) LineageOf(consumer string) *rebuild.Lineage {
 	return nil
 }
 
-// Spared returns the consumers whose backlog needs all their claims.
+// Spared returns the consumers whose backlog needs all their claims. Those of a rebuild also tell the earlier consumer what was sent.
 func (s State) Spared(now time.Time) []string {
-	names := slices.Collect(maps.Keys(s.Paused))
+	names := slices.AppendSeq(slices.Collect(maps.Keys(s.Paused)), maps.Keys(s.Rebuilds))
 	for name, until := range s.Catching {
 		if now.Before(until) {
 			names = append(names, name)

@@ -86,6 +86,10 @@ func (r *Deployment) Begin(ctx context.Context, connection any) error {
 		cancel()
 		if own, is := state.Rebuilds[one.Name]; is {
 			wait = max(wait, lifecycle.ObeyedWithin-max(now.Sub(own.Joined), 0))
+			if now.Sub(own.Joined) > rebuildLasts {
+				one.Logger.WarnContext(ctx, "a rebuild keeps all its claims until it is ended", "consumer", one.Name, "rebuilds", own.Earlier[0],
+					"next", "once it has caught up, retire the earlier consumer, and remove Rebuilds")
+			}
 		}
 	}
 	deadline.Sleep(ctx, wait)

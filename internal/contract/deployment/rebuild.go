@@ -103,7 +103,7 @@ func (r *Deployment) lineageAfter(ctx context.Context, all contracts, name strin
 	return &made, err
 }
 
-// rebuildLasts is how long a rebuild keeps all its claims, however short their retention. After that its reports hold the sweeper back.
+// rebuildLasts is how long even a rebuild with Republish keeps all its claims. After that its reports hold the sweeper back.
 const rebuildLasts = 24 * time.Hour
 
 // enterRebuilds adds the rebuilds of this deployment to the state, and removes those that are over.
@@ -111,7 +111,7 @@ func (r *Deployment) enterRebuilds(s lifecycle.State, all contracts, now time.Ti
 	isRetired := func(name string) bool { return r.named(name) == nil && !all.of(name).Retired.IsZero() }
 	maps.DeleteFunc(s.Rebuilds, func(name string, one lifecycle.Rebuild) bool {
 		own := r.named(name)
-		return isRetired(name) || own != nil && (own.Outset.Republish || own.Outset.Rebuilds == "" && isRetired(one.Earlier[0]))
+		return isRetired(name) || own != nil && (own.Outset.Republish || own.Outset.Rebuilds == "" && (isRetired(one.Earlier[0]) || all.of(one.Earlier[0]).Last() == nil))
 	})
 	for _, one := range r.Consumers {
 		if one.Outset.Rebuilds == "" {
