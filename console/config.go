@@ -56,14 +56,13 @@ const (
 	RepairOutbox Action = "repair-outbox"
 	// Reveal shows payloads, metadata, saga data, provider keys and whole error texts.
 	Reveal Action = "reveal"
-
-	// pause pauses and resumes consumers.
-	pause Action = "pause"
+	// Pause pauses and resumes consumers.
+	Pause Action = "pause"
 )
 
-// Actions returns all actions: the constants, and "pause", which pauses and resumes consumers.
+// Actions returns all actions.
 func Actions() []Action {
-	return []Action{Redrive, RedriveAsNew, Drop, Resolve, DecideSaga, RepairOutbox, Reveal, pause}
+	return []Action{Redrive, RedriveAsNew, Drop, Resolve, DecideSaga, RepairOutbox, Reveal, Pause}
 }
 
 // Config is the configuration of a console. The zero Config is read-only. Its functions are called concurrently.

@@ -120,7 +120,7 @@ var routes = map[string]route{
 	"resolve":        {http.MethodPost, "unknown", []Action{Resolve}, (*visit).resolve},
 	"decide-saga":    {http.MethodPost, "sagas", []Action{DecideSaga}, (*visit).decideSagas},
 	"repair-outbox":  {http.MethodPost, "outbox", []Action{RepairOutbox}, (*visit).repairOutbox},
-	"pause":          {http.MethodPost, "consumers", []Action{pause}, (*visit).pauseOrResume},
+	"pause":          {http.MethodPost, "consumers", []Action{Pause}, (*visit).pauseOrResume},
 	"reveal":         {http.MethodPost, "", []Action{Reveal}, (*visit).reveal},
 	"stop":           {http.MethodPost, "", Actions(), (*visit).stop},
 }

@@ -65,12 +65,12 @@ func (v *visit) subscriber(l look, name string, signed *contract.Contract) subsc
 	if own, is := l.pauses[name]; is {
 		one.Since, one.Outlook = own.Since, own.Outlook(l.Now)
 		one.Offers = []offer{v.offer(offer{
-			Action: pause, Label: "Resume " + name, Then: afterResume, Commands: []string{v.order("consumers", "resume", name)},
+			Action: Pause, Label: "Resume " + name, Then: afterResume, Commands: []string{v.order("consumers", "resume", name)},
 			Fields: map[string]string{"consumer": name, "since": exact(own.Since)},
 		})}
 	} else if one.Refusal = lifecycle.MayPause(signed, l.Now); one.Refusal == nil {
 		one.Offers = []offer{v.offer(offer{
-			Action: pause, Label: "Pause " + name, Commands: []string{v.order("consumers", "pause", name)},
+			Action: Pause, Label: "Pause " + name, Commands: []string{v.order("consumers", "pause", name)},
 			Then:   afterPause + " If you pause it now, " + triage.PauseOf(name, signed, l.Overview, l.Now).Outlook(l.Now) + ".",
 			Fields: map[string]string{"consumer": name},
 		})}
@@ -113,7 +113,7 @@ func (v *visit) pauseOrResume(ctx context.Context) error {
 		}
 		do, done, note = lifecycle.Pause, "paused", afterPause
 	}
-	return v.start(ctx, &run{Noun: "consumer", Done: done, Note: note, action: pause, total: 1, change: func(ctx context.Context, _ int) error {
+	return v.start(ctx, &run{Noun: "consumer", Done: done, Note: note, action: Pause, total: 1, change: func(ctx context.Context, _ int) error {
 		changed, err := do(ctx, st, order)
 		if err == nil && !changed {
 			return store.ErrChanged

@@ -89,7 +89,7 @@ func TestPause_RefusesWhatWouldNotObey(t *testing.T) {
 	b.report("routed", time.Now(), store.Settings{})
 	b.signLeased("older", false)
 	for _, verb := range []string{"pause", "resume"} {
-		for name, says := range map[string]string{"nightly": "is a job", "checkout": "is a saga", "secret": "no such consumer", " lifecycle": "no such consumer"} {
+		for name, says := range map[string]string{"nightly": "is a job", "checkout": "is a saga", "secret": "no such consumer", " lifecycle": "no such consumer"} { //nolint:gocritic // that is the name of a record
 			_, errOut := b.do(cli.StatusWrongUse, "consumers", verb, name, "--why", "test")
 			require.Contains(t, errOut, says)
 			require.NotContains(t, errOut, "secret")

@@ -85,7 +85,7 @@ func serveConsole(command *cobra.Command, s *cli.Session, st console.Roles, port
 // named returns a store whose commands name its database. Only one with all roles is wrapped, since a wrapper hides the
 // others.
 func named(st console.Roles, database string) console.Roles {
-	if whole, is := st.(console.Store); is {
+	if whole, is := st.(console.Store); is && database != "" {
 		return namedStore{whole, wrapper.Around(st), database}
 	}
 	return st
@@ -99,8 +99,5 @@ type namedStore struct {
 }
 
 func (n namedStore) Command(arguments ...string) string {
-	if n.database != "" {
-		arguments = slices.Concat(arguments, []string{"--database", n.database})
-	}
-	return n.Store.Command(arguments...)
+	return n.Store.Command(slices.Concat(arguments, []string{"--database", n.database})...)
 }
