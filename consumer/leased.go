@@ -189,6 +189,7 @@ func (l *Leased) Middleware(next message.HandlerFunc) message.HandlerFunc {
 func (l *Leased) wrap(at *routercheck.Place, told dispatch, next message.HandlerFunc) message.HandlerFunc {
 	function := &wrapped{of: l, at: at, name: runtime.FuncForPC(reflect.ValueOf(next).Pointer()).Name()}
 	return func(msg *message.Message) (produced []*message.Message, err error) {
+		growStack(false)
 		defer msg.SetContext(msg.Context()) // an outer retry must not see an ended lease
 		if ended, err := l.checkWiring(msg, arrivalOf(msg), false); ended {
 			return nil, err
