@@ -188,7 +188,7 @@ type Settings struct {
 	// StartAt is like StartNow, for the first message whose timestamp is not before this time. It must not be in the future.
 	StartAt time.Time
 	// Rebuilds names an earlier consumer of the topic, whose messages this new one handles once more; see docs/lifecycle.md. Both may
-	// run side by side. Only the first of them to handle a message publishes, cancels and starts sagas for it. Run refuses it if either is
+	// run side by side. Only one of them publishes, cancels and starts sagas for a message. Run refuses it if either is
 	// leased, if the store is not Postgres or MongoDB, and if the topic has lost its beginning and StartAt is not set.
 	Rebuilds string
 	// Republish lets a rebuild publish, cancel and start sagas for every message, as any new consumer does.

@@ -137,6 +137,7 @@ func (r *run) work(ctx context.Context, stopReading func()) error {
 	}
 	for _, one := range r.feeds {
 		parts.Go(func() error { return one.watch(ctx) })
+		parts.Go(func() error { one.of.contract.TellProgress(ctx, r.broker); return nil })
 	}
 	if len(r.sagas) > 0 {
 		r.warnOfNoAnswers(ctx)

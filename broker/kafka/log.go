@@ -16,6 +16,8 @@ import (
 	"github.com/oncebox/oncebox/internal/horizon"
 )
 
+var _ horizon.Log = (*connection)(nil)
+
 // Backlog leaves segment.ms out, since a segment may also end by its size; see [horizon.Pausable].
 func (c *connection) Backlog(ctx context.Context, topic string) (found horizon.Backlog) {
 	settings, err := c.settingsOf(ctx, topic)
@@ -134,6 +136,22 @@ func (c *connection) Lost(ctx context.Context, topic string) (string, error) {
 	return "", nil
 }
 
+// Unread leaves out the last offset of a partition that the group has begun. It may be the marker of a transaction, which nobody acks; see
+// [horizon.Log].
+func (c *connection) Unread(ctx context.Context, group, topic string) (unread int64, err error) {
+	firsts, noFirsts := c.admin.ListStartOffsets(ctx, topic)
+	ends, noEnds := c.admin.ListCommittedOffsets(ctx, topic)
+	read, err := c.admin.FetchOffsets(ctx, group)
+	for partition, end := range ends[topic] {
+		from := firsts[topic][partition].Offset
+		if at, has := read.Lookup(topic, partition); has {
+			from = max(from, at.At+1)
+		}
+		unread += max(end.Offset-from, 0)
+	}
+	return unread, errors.Join(noFirsts, noEnds, err, firsts.Error(), ends.Error(), read.Error())
+}
+
 // place commits a position in the partitions where the group has no offset: it is new, or its offsets have expired.
 func (c *connection) place(ctx context.Context, to broker.Subscription, at horizon.Position) (refused error) {
 	if len(at.Offsets) == 0 {
@@ -156,6 +174,9 @@ func (c *connection) place(ctx context.Context, to broker.Subscription, at horiz
 		if refused = c.admin.CommitAllOffsets(ctx, to.Group, missing); refused == nil {
 			return nil
 		}
+	}
+	if errors.Is(refused, kerr.UnknownMemberID) {
+		return errors.New("its group has other members, so Kafka does not let it choose where to begin: Configure a Group of its own")
 	}
 	return fmt.Errorf("commit where the group begins: %w", refused)
 }

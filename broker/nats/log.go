@@ -5,12 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/oncebox/oncebox/internal/horizon"
 )
+
+var _ horizon.Log = (*connection)(nil)
 
 // Backlog reads the limits of the stream; see [horizon.Pausable].
 func (c *connection) Backlog(ctx context.Context, topic string) horizon.Backlog {
@@ -65,4 +68,17 @@ func (c *connection) Lost(ctx context.Context, topic string) (string, error) {
 		return fmt.Sprintf("its stream still holds %d of %d messages", state.Msgs, state.LastSeq), nil
 	}
 	return "", nil
+}
+
+// Unread includes the messages in flight; see [horizon.Log].
+func (c *connection) Unread(ctx context.Context, group, topic string) (int64, error) {
+	stream, err := c.streamOf(ctx, topic)
+	if err != nil {
+		return 0, err
+	}
+	durable, err := stream.Consumer(ctx, group)
+	if err != nil {
+		return 0, err
+	}
+	return int64(min(durable.CachedInfo().NumPending, math.MaxInt32)) + int64(durable.CachedInfo().NumAckPending), nil
 }

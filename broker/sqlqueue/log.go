@@ -14,6 +14,8 @@ import (
 	"github.com/oncebox/oncebox/internal/pgshared/streams"
 )
 
+var _ horizon.Log = (*connection)(nil)
+
 // Backlog has no limit, since the sweeper keeps the rows that a group has not read; see [horizon.Pausable].
 func (*connection) Backlog(context.Context, string) horizon.Backlog { return horizon.Backlog{} }
 
@@ -56,12 +58,39 @@ func (c *connection) Position(ctx context.Context, group, topic string, from tim
 // findBeside returns the quoted name of the table $2 in the schema of $1, or "".
 const findBeside = `SELECT coalesce(to_regclass(format('%s.%I', relnamespace::regnamespace, $2::text))::text, '') FROM pg_class WHERE oid = to_regclass($1::text)`
 
-func (c *connection) hasGroup(ctx context.Context, table, group, topic string) (has bool, err error) {
-	offsets := "watermill_offsets_" + topic
+func (c *connection) offsetsOf(ctx context.Context, table, topic string) (quoted string, err error) {
+	name := "watermill_offsets_" + topic
 	if c.config.Tables != nil {
-		_, offsets = c.config.Tables(topic)
+		_, name = c.config.Tables(topic)
 	}
-	if err = c.config.Pool.QueryRow(ctx, findBeside, table, offsets).Scan(&offsets); err == nil && offsets != "" {
+	err = c.config.Pool.QueryRow(ctx, findBeside, table, name).Scan(&quoted)
+	return quoted, err
+}
+
+// countUnread goes by the offsets, since counting would read the whole backlog.
+const countUnread = `
+SELECT CASE WHEN (transaction_id, "offset") > (last_processed_transaction_id, coalesce(offset_acked, 0))
+       THEN greatest("offset" - coalesce(offset_acked, 0), 1) ELSE 0 END
+FROM {offsets}
+LEFT JOIN (SELECT transaction_id, "offset" FROM {messages} ORDER BY 1 DESC, 2 DESC LIMIT 1) AS last ON true
+WHERE consumer_group = $1`
+
+// Unread is exact only in whether it is 0; see [horizon.Log].
+func (c *connection) Unread(ctx context.Context, group, topic string) (unread int64, err error) {
+	table, err := c.tableOf(topic)
+	if err != nil {
+		return 0, err
+	}
+	offsets, err := c.offsetsOf(ctx, table, topic)
+	if err == nil {
+		err = c.config.Pool.QueryRow(ctx, strings.NewReplacer("{messages}", table, "{offsets}", offsets).Replace(countUnread), group).Scan(&unread)
+	}
+	return unread, err
+}
+
+func (c *connection) hasGroup(ctx context.Context, table, group, topic string) (has bool, err error) {
+	offsets, err := c.offsetsOf(ctx, table, topic)
+	if err == nil && offsets != "" {
 		err = c.config.Pool.QueryRow(ctx, `SELECT EXISTS (SELECT FROM `+offsets+` WHERE consumer_group = $1)`, group).Scan(&has)
 	}
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 // must not pay for the question. So a handler runs muted if the last one had to, and the store is asked only if it has tried to send.
 // If the answer differs, it runs again.
 //
-// Invariant: a message sends only in the transaction that takes the lineage's own claim on its key.
+// Invariant: a message that another may handle too sends only in the transaction that takes the lineage's own claim on its key.
 
 var (
 	errOtherVoice = fmt.Errorf("%w: a rebuild has changed who sends the message's events", store.ErrConflict)
@@ -65,6 +65,9 @@ func (c *Transactional) inLineage(b *batch, tx store.Batch, all []*delivery, run
 func (c *Transactional) wasSent(ctx context.Context, of *rebuild.Lineage, d *delivery) (bool, error) {
 	claim := store.Claim{At: d.claim.At, Scope: d.claim.Scope}
 	stamp := d.firstStamp()
+	if !of.Until.IsZero() && stamp.After(of.Until.Add(ClockSkew)) {
+		return false, nil
+	}
 	old, failed := stamp.Before(of.Before), false
 	for _, name := range of.Earlier {
 		claim.Consumer.Name = name

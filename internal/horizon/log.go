@@ -29,6 +29,8 @@ type Log interface {
 	Position(ctx context.Context, group, topic string, from time.Time) (Position, error)
 	// Lost says what shows that a topic no longer has all its messages, or returns "".
 	Lost(ctx context.Context, topic string) (string, error)
+	// Unread returns about how many messages a subscribed group has yet to ack.
+	Unread(ctx context.Context, group, topic string) (int64, error)
 }
 
 // The errors of [Log].

@@ -47,24 +47,35 @@ type Rebuild struct {
 	rebuild.Lineage
 	// Joined is when it was entered into the state.
 	Joined time.Time `json:"joined"`
+	// Replaced means that it has gone on alone, and left no sign of what it has sent.
+	Replaced bool `json:"replaced,omitempty"`
 }
 
 // LineageOf returns nil for a consumer that is no rebuild, and has none.
-func (s State) LineageOf(consumer string) *rebuild.Lineage {
+func (s State) LineageOf(consumer string) (found *rebuild.Lineage) {
 	if own, is := s.Rebuilds[consumer]; is {
-		return &own.Lineage
+		found = &own.Lineage
 	}
-	for _, name := range slices.Sorted(maps.Keys(s.Rebuilds)) {
-		if later := s.Rebuilds[name]; slices.Contains(later.Earlier, consumer) {
-			return &rebuild.Lineage{Root: later.Root}
+	for _, later := range s.Rebuilds {
+		switch {
+		case !slices.Contains(later.Earlier, consumer):
+		case found == nil:
+			found = &rebuild.Lineage{Root: later.Root, Until: later.Until}
+		case later.Until.IsZero(), !found.Until.IsZero() && later.Until.After(found.Until):
+			found.Until = later.Until
 		}
 	}
-	return nil
+	return found
 }
 
 // Spared returns the consumers whose backlog needs all their claims. Those of a rebuild also tell the earlier consumer what was sent.
 func (s State) Spared(now time.Time) []string {
-	names := slices.AppendSeq(slices.Collect(maps.Keys(s.Paused)), maps.Keys(s.Rebuilds))
+	names := slices.Collect(maps.Keys(s.Paused))
+	for name, one := range s.Rebuilds {
+		if one.Until.IsZero() {
+			names = append(names, name)
+		}
+	}
 	for name, until := range s.Catching {
 		if now.Before(until) {
 			names = append(names, name)

@@ -20,6 +20,8 @@ type Lineage struct {
 	Before time.Time `json:"before,omitzero"`
 	// Retention is the shortest that they have for claims; zero if it is unknown.
 	Retention time.Duration `json:"retention,omitempty"`
+	// Until is when the others were found to be retired, or zero. They have seen no later message.
+	Until time.Time `json:"until,omitzero"`
 }
 
 // Run is one run of a handler in a lineage.

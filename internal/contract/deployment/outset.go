@@ -74,6 +74,9 @@ func (r *Deployment) Begin(ctx context.Context, connection any) error {
 	if err != nil {
 		return mistake.Within("database", err)
 	}
+	if err := r.refuseReplaced(state, all); err != nil {
+		return err
+	}
 	broker, can := connection.(horizon.Pausable)
 	if r.follows = can; !can {
 		return r.refusePaused(state)
@@ -84,13 +87,7 @@ func (r *Deployment) Begin(ctx context.Context, connection any) error {
 		asking, cancel := context.WithTimeout(ctx, noticeWithin)
 		one.backlog = broker.Backlog(asking, one.Terms.Topic)
 		cancel()
-		if own, is := state.Rebuilds[one.Name]; is {
-			wait = max(wait, lifecycle.ObeyedWithin-max(now.Sub(own.Joined), 0))
-			if now.Sub(own.Joined) > rebuildLasts {
-				one.Logger.WarnContext(ctx, "a rebuild keeps all its claims until it is ended", "consumer", one.Name, "rebuilds", own.Earlier[0],
-					"next", "once it has caught up, retire the earlier consumer, and remove Rebuilds")
-			}
-		}
+		wait = max(wait, one.announceRebuild(ctx, state, now))
 	}
 	deadline.Sleep(ctx, wait)
 	return nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/rebuild"
@@ -106,13 +107,24 @@ func (r *Deployment) lineageAfter(ctx context.Context, all contracts, name strin
 // rebuildLasts is how long even a rebuild with Republish keeps all its claims. After that its reports hold the sweeper back.
 const rebuildLasts = 24 * time.Hour
 
-// enterRebuilds adds the rebuilds of this deployment to the state, and removes those that are over.
+// enterRebuilds adds the rebuilds of this deployment to the state, and ends those that are over. They stay there, since an old message may
+// still be unread, deferred or a dead letter.
 func (r *Deployment) enterRebuilds(s lifecycle.State, all contracts, now time.Time) {
 	isRetired := func(name string) bool { return r.named(name) == nil && !all.of(name).Retired.IsZero() }
-	maps.DeleteFunc(s.Rebuilds, func(name string, one lifecycle.Rebuild) bool {
+	mayRun := func(name string) bool { return r.named(name) != nil || !isRetired(name) && all.of(name).Last() != nil }
+	for name, one := range s.Rebuilds {
 		own := r.named(name)
-		return isRetired(name) || own != nil && (own.Outset.Republish || own.Outset.Rebuilds == "" && (isRetired(one.Earlier[0]) || all.of(one.Earlier[0]).Last() == nil))
-	})
+		alone := own != nil && own.Outset.Rebuilds == "" && !slices.ContainsFunc(one.Earlier, mayRun)
+		switch open := one.Until.IsZero(); {
+		case open && (alone || isRetired(name)):
+			one.Until, one.Replaced = now, one.Replaced || alone
+		case !open && own != nil && !alone:
+			one.Until, one.Joined = time.Time{}, now
+		}
+		if s.Rebuilds[name] = one; own != nil && own.Outset.Republish {
+			delete(s.Rebuilds, name)
+		}
+	}
 	for _, one := range r.Consumers {
 		if one.Outset.Rebuilds == "" {
 			continue
@@ -121,6 +133,52 @@ func (r *Deployment) enterRebuilds(s lifecycle.State, all contracts, now time.Ti
 		s.Spare(one.Name, began.Decided.Add(rebuildLasts))
 		if _, has := s.Rebuilds[one.Name]; !has && !one.Outset.Republish {
 			s.Rebuilds[one.Name] = lifecycle.Rebuild{Lineage: *began.Lineage, Joined: now}
+		}
+	}
+}
+
+// refuseReplaced is for a retired consumer that comes back after its rebuild has gone on alone.
+func (r *Deployment) refuseReplaced(s lifecycle.State, all contracts) (err error) {
+	for _, one := range r.Consumers {
+		for name, later := range s.Rebuilds {
+			if later.Replaced && slices.Contains(later.Earlier, one.Name) && !all.of(one.Name).Retired.IsZero() && !one.KeysMayChange {
+				err = errors.Join(err, fmt.Errorf("%s: was replaced by its rebuild %q, and would publish that one's events again: give it a new name, and "+
+					"Configure Rebuilds: %[2]q; to accept that, Configure KeysMayChange", mistake.Consumer(one.Name), name))
+			}
+		}
+	}
+	return err
+}
+
+// announceRebuild returns how long a consumer must wait until running processes know of its rebuild.
+func (c *Consumer) announceRebuild(ctx context.Context, s lifecycle.State, now time.Time) time.Duration {
+	own, is := s.Rebuilds[c.Name]
+	switch age := max(now.Sub(own.Joined), 0); {
+	case !is || !own.Until.IsZero():
+	case age < lifecycle.ObeyedWithin:
+		c.Logger.InfoContext(ctx, "service waits a few seconds, until running processes know of the rebuild", "consumer", c.Name)
+		return lifecycle.ObeyedWithin - age
+	case age > rebuildLasts:
+		c.Logger.WarnContext(ctx, "a rebuild keeps all its claims until it is ended", "consumer", c.Name, "rebuilds", own.Earlier[0],
+			"next", "once it has caught up, retire the earlier consumer, and remove Rebuilds")
+	}
+	return 0
+}
+
+// TellProgress logs how much a rebuild has yet to read, until that is nothing or ctx ends. The age of its last message would not tell: on a
+// quiet topic, that one is old.
+func (c *Consumer) TellProgress(ctx context.Context, connection any) {
+	log, can := connection.(horizon.Log)
+	for pause := time.Second; can && c.Outset.Rebuilds != "" && deadline.Sleep(ctx, pause); pause = min(2*pause, askTimeout) {
+		asking, cancel := context.WithTimeout(ctx, askTimeout)
+		unread, err := log.Unread(asking, c.Terms.Group, c.Terms.Topic)
+		switch cancel(); {
+		case err != nil: // its subscriber reports an outage
+		case unread > 0:
+			c.Logger.InfoContext(ctx, "rebuild is reading", "consumer", c.Name, "unread", unread)
+		default:
+			c.Logger.InfoContext(ctx, "rebuild has caught up", "consumer", c.Name, "next", "see `oncebox consumers` for its dead letters and deferred messages")
+			return
 		}
 	}
 }

@@ -1,6 +1,8 @@
 package lifecycle_test
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"testing"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/testing/extent"
 	"github.com/oncebox/oncebox/test/kit/brokers"
 )
@@ -91,10 +94,11 @@ WHEN (NEW.consumer = '` + rebuilt + `' AND OLD.entries > ` + strconv.Itoa(entrie
 		p.kill()
 		b.exec(`DELETE FROM public.obstacle`)
 		killedAt, backlog := done(rebuilt), b.sent
-		b.spawn(rebuildOf(original))
+		p = b.spawn(rebuildOf(original))
 		b.until("the rebuild has its backlog", func() bool { messages += b.send(2); return done(rebuilt) >= backlog })
 		b.until("both have caught up", func() bool { return min(done(billing), done(rebuilt)) >= b.sent })
 		t.Logf("%d entries in %d messages, killed at %d, rebuilt in %v", b.sent, messages, killedAt, time.Since(began))
+		p.says("rebuild has caught up")
 
 		wanted := make([]balance, b.accounts)
 		for _, number := range span(1, b.sent) {
@@ -176,6 +180,24 @@ func TestRebuild_SendsTheBacklogOfAnOriginalThatWasStillInItsHistory(t *testing.
 	b.start(rebuildOf(r))
 	b.handlesFrom(rebuilt, 1)
 	b.hasSentOnce(r)
+}
+
+func TestRebuild_ThatIsEndedTooSoonSendsNothingAgain(t *testing.T) {
+	b, r := setup(t, onPostgres), role{Name: billing, publishes: true}
+	b.history(r, 10).stop()
+	stalled := rebuildOf(r)
+	stalled.before = func(context.Context, Entry) error { return dedup.NotNow(errors.New("its table is not ready")) }
+	b.start(stalled).says("unread=").stop()
+	b.exec(`UPDATE oncebox.consumer_contract
+SET terms = convert_to((convert_from(terms, 'UTF8')::jsonb || jsonb_build_object('retired', now()))::text, 'UTF8') WHERE name = $1`, billing)
+
+	b.exec(`ALTER TABLE public.watermill_` + b.topic() + ` ALTER created_at SET DEFAULT now() + interval '1 hour'`) // well after the end
+	b.start(role{Name: rebuilt, publishes: true})
+	b.send(10)
+	b.handlesFrom(rebuilt, 1)
+	b.hasSentOnce(r)
+	require.Equal(t, 10+20, b.count(`SELECT count(*) FROM oncebox.inbox`), "new messages take no claim for their events")
+	b.refuses("was replaced by its rebuild", r)
 }
 
 func TestRebuild_RepublishesIfAsked(t *testing.T) {
