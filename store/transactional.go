@@ -84,6 +84,8 @@ type Claim struct {
 	// Isolation is the level of the handler's transaction; zero is the store's own. It is above read committed only if the store's
 	// [Bounds] allow that, or if the store has asked for it.
 	Isolation sql.IsolationLevel
+	// GivesWay lets a [Batch] with this as its first claim fail at a wait for a lock. Its caller then runs the messages again alone.
+	GivesWay bool
 }
 
 // Held describes an existing claim that Begin could not take.

@@ -151,13 +151,14 @@ VALUES ($1, $2, $3::text::xid8) ON CONFLICT DO NOTHING`, config.Group, at.offset
 	return found, commit(ctx, config.Pool, trip)
 }
 
+// hasRow is not prepared, so that its plan fits the table.
 const hasRow = `SELECT EXISTS (SELECT FROM {messages} WHERE transaction_id = $1::text::xid8 AND "offset" = $2)`
 
 // firstPlace returns the position of a new group. If the row after which it is to begin is gone, so are the earlier ones.
 func firstPlace(ctx context.Context, pool *pgxpool.Pool, named names) (_ place, err error) {
 	at, there := feedback.SubscriptionOf(ctx).Position, false
 	if len(at.Offsets) > 0 {
-		err = pool.QueryRow(ctx, named.in(hasRow), at.Within, at.Offsets[0]).Scan(&there)
+		err = pool.QueryRow(ctx, named.in(hasRow), pgx.QueryExecModeExec, at.Within, at.Offsets[0]).Scan(&there)
 	}
 	if !there {
 		return place{"0", 0}, err

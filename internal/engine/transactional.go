@@ -253,6 +253,7 @@ func (c *Transactional) begin(ctx context.Context, all []*delivery) (store.Batch
 		d.number = len(claims)
 		claims = append(claims, d.claim)
 	}
+	claims[0].GivesWay = true
 	return c.roles.batches.BeginBatch(ctx, claims)
 }
 

@@ -83,7 +83,9 @@ func (s *Store) beginBatch(ctx context.Context, claims []store.Claim, held []*st
 		free, err = b.read(ctx, held, free, consumer.ID)
 	}
 	if err == nil && free > 0 {
-		b.shared.troubles, b.shared.holder = new(troubles), b.holder
+		if claims[0].GivesWay {
+			b.shared.troubles, b.shared.holder = new(troubles), b.holder
+		}
 		b.shared.catalog, err = s.catalogs.At(ctx, b.edition, db.PgxSession{On: b.inner})
 	}
 	switch u.met(err); {
@@ -140,7 +142,9 @@ func (b *batch) take(ctx context.Context, consumer int16, allNew bool) (free int
 	for _, one := range b.turns.Ask(&b.store.flowPart, b.claims, consumer) {
 		one.Queue(&trip)
 	}
-	trip.Queue(waitBriefly)
+	if b.claims[0].GivesWay {
+		trip.Queue(waitBriefly)
+	}
 	trip.Queue(refuseCommit)
 	temporary := false
 	trip.Queue(catalog.ReadEdition).QueryRow(func(row pgx.Row) error { return row.Scan(&b.edition, &temporary) })
@@ -224,7 +228,10 @@ func (b *batch) Commit(ctx context.Context) error {
 	if err := cmp.Or(b.checkWaits(), unsent); err != nil {
 		return errors.Join(err, b.unit.Rollback(ctx))
 	}
-	b.before = append([]step{{sql: waitAsAlone}}, b.store.giveBack(b.claims, b.dropped)...) // for ordering keys and deferred triggers
+	if b.claims[0].GivesWay { // for ordering keys and deferred triggers
+		b.before = []step{{sql: waitAsAlone}}
+	}
+	b.before = append(b.before, b.store.giveBack(b.claims, b.dropped)...)
 	for _, one := range b.turns.Raise(b.dropped) {
 		b.before = append(b.before, step{one.SQL, one.Args})
 	}

@@ -143,7 +143,7 @@ func (t *managedTx) before(ctx context.Context, sql string) error {
 		return errGaveWay
 	}
 	t.leaves = t.leaves || said.Leaves
-	if t.runs(sql); said.Saves && t.catalog != nil && t.healthy() { // a rollback to it would undo a later one
+	if t.runs(sql); said.Saves && t.holder != nil && t.healthy() { // a rollback to it would undo a later one
 		t.waitAsAlone()
 	}
 	if said.Role || t.roles.watched {

@@ -45,9 +45,11 @@ func (s *SQLStore) BeginBatch(ctx context.Context, claims []store.Claim) (store.
 		consumer.MetAll(held)
 		return nil, held, nil
 	}
-	leave, err := s.seats.take(ctx, s)
-	if err != nil {
-		return nil, nil, db.Unavailable("acquire connection", err)
+	leave := func() {}
+	if claims[0].GivesWay {
+		if leave, err = s.seats.take(ctx, s); err != nil {
+			return nil, nil, db.Unavailable("acquire connection", err)
+		}
 	}
 	u, err := s.beginUnit(ctx, dedup.ClaimID{}, consumer, claims[0].Isolation)
 	if err != nil {

@@ -78,7 +78,7 @@ type shared struct {
 	leftover string           // see [store.Leftovers]
 	open     func() error     // begins the transaction at its first use; nil if it has begun
 	troubles *troubles        // nil unless it is a batch, its handler answers with a status, or its level is strict
-	holder   *holder          // nil unless it is a batch
+	holder   *holder          // nil unless it is a batch that gives way
 	roles    roleUse          // by handlers
 	handlers []managedTx      // of all claims, in their order; nil for one of WithTx
 	queued   []queued         // waits for the next round trip
@@ -432,7 +432,7 @@ func (t *managedTx) Conn() (conn *pgx.Conn) {
 
 // goUnseen prepares for statements that bypass the transaction. Its caller holds the mutex, and then sends what is queued.
 func (t *managedTx) goUnseen() {
-	if t.eager = true; t.catalog != nil && t.healthy() {
+	if t.eager = true; t.holder != nil && t.healthy() {
 		t.waitAsAlone()
 	}
 }

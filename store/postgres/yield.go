@@ -52,14 +52,14 @@ func (b *batch) GaveWay(err error) bool {
 
 // gaveWay reports whether a handler of a batch is known not to have got a lock. Its caller holds the mutex.
 func (s *shared) gaveWay() bool {
-	return s.catalog != nil && (s.troubles.lostLock || s.holder.waited.Load())
+	return s.holder != nil && (s.troubles.lostLock || s.holder.waited.Load())
 }
 
 // checkWaits returns an error if a handler has not got a lock.
 func (b *batch) checkWaits() error {
 	b.shared.mu.Lock()
 	defer b.shared.mu.Unlock()
-	if b.ended || b.shared.catalog == nil {
+	if b.ended || b.shared.holder == nil {
 		return nil
 	}
 	if b.shared.troubles.catchUp(b.inner); b.shared.gaveWay() {
@@ -70,7 +70,7 @@ func (b *batch) checkWaits() error {
 
 // waitAsAlone precedes a statement of a batch whose error the store may not see. Its caller holds the mutex.
 func (s *shared) waitAsAlone() {
-	if s.catalog != nil {
+	if s.holder != nil {
 		s.queued = append(s.queued, queued{step{sql: waitAsAlone}, ofStore})
 		s.holder.by.watch(s.holder)
 	}
@@ -93,6 +93,9 @@ func (b *sqlBatch) GaveWay(err error) bool { return b.holder.waited.Load() || lo
 
 // watchWaits follows the claims. The store sees no statement on database/sql.
 func (b *sqlBatch) watchWaits(ctx context.Context) error {
+	if !b.claims[0].GivesWay {
+		return nil
+	}
 	if err := (db.SQLSession{On: b.tx}).Run(ctx, b.holder.identify()); err != nil {
 		return err
 	}

@@ -16,6 +16,8 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/sqlqueue"
 	"github.com/oncebox/oncebox/internal/bell"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -123,7 +125,8 @@ func (s brokerScene) stream(ctx context.Context) {
 			<-polled
 			return true
 		})
-		s.read(ctx, "stream", sqlqueue.Config{Group: "new", Buffer: buffer, Tables: ownOffsets}, (*message.Message).Ack)
+		fromNow := feedback.Subscription{Position: horizon.Position{Within: "3", Offsets: map[int32]int64{0: 0}}}
+		s.read(feedback.WithSubscription(ctx, fromNow), "stream", sqlqueue.Config{Group: "new", Buffer: buffer, Tables: ownOffsets}, (*message.Message).Ack)
 		must(s.owner.Exec(ctx, `DELETE FROM positions`))
 	}
 }
