@@ -24,8 +24,11 @@ type Contracts interface {
 type Lifecycle interface {
 	Contracts
 
-	// Contract returns one contract, whose Revision is 0 if there is none. Each process calls it every few seconds.
+	// Contract returns one contract, whose Revision is 0 if there is none. Each process may call it every second or two.
 	Contract(ctx context.Context, name string) (Contract, error)
+
+	// WatchContract watches for another revision of a contract, as the methods of [Idling] do. If news is nil, the caller must poll.
+	WatchContract(ctx context.Context, name string, revision int64, every time.Duration) (news <-chan struct{}, stop func())
 
 	// SaveAudited is SaveContract, and atomically adds an entry to the audit trail. Of that it takes Consumer, Verb, Who and Why, which
 	// are required.

@@ -25,7 +25,7 @@
 // Config.Version, whose units answer through [Turns]; [Marking], for messages that kill their process; [Drops], for lanes;
 // [DeferralReader] and [Staleness], for the commands, the console, metrics and the doctor.
 //
-// Service (5): [Contracts], with which package oncebox compares a deployment with those before it; [Lifecycle], for pauses and rebuilds.
+// Service (6): [Contracts], with which package oncebox compares a deployment with those before it; [Lifecycle], for pauses and rebuilds.
 //
 // Operating (43), each role by itself: [Forgetting], [Sweeping] and [Expiring], for the sweeper; [Watched], for metrics, health and
 // jobs; [RecordLister] and [Excluding], for jobs; [Resolver], for reconciliation; [DeadLetters], [Repairs], [Releasing], [Distrusting], [Operator],

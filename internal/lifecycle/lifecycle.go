@@ -1,5 +1,5 @@
 // Package lifecycle keeps which consumers are paused, and which rebuild another. That is one small record among the contracts, which each
-// process reads every [ReadEvery]. pause.go has what an operator does.
+// process watches. pause.go has what an operator does.
 package lifecycle
 
 import (
@@ -12,14 +12,15 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/internal/wrapper"
 	"github.com/oncebox/oncebox/store"
 )
 
 const (
-	// ReadEvery is how often a process reads the state.
-	ReadEvery = 2 * time.Second
+	// lookEvery is how often a process looks for a change. If its pool is full, a look takes 2 s more.
+	lookEvery = 1500 * time.Millisecond
 	// ObeyedWithin is the time after a change from which every handler starts under it.
 	ObeyedWithin = 5 * time.Second
 )
@@ -122,6 +123,20 @@ func Read(ctx context.Context, from store.Lifecycle) (State, error) {
 		return state, fmt.Errorf("read which consumers are paused: %w", err)
 	}
 	return state, nil
+}
+
+// AwaitChange returns when the state may have another revision, and reports false if ctx has ended. It shares the poll of an idle process.
+func AwaitChange(ctx context.Context, in store.Lifecycle, revision int64) bool {
+	news, stop := in.WatchContract(ctx, recordName, revision, lookEvery)
+	defer stop()
+	if news == nil {
+		return deadline.Sleep(ctx, lookEvery)
+	}
+	select {
+	case <-news:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
 }
 
 // Change has save store the state that edit leaves, if that differs. It begins again if another change was faster.

@@ -54,6 +54,11 @@ func (s *Store) Contract(_ context.Context, name string) (store.Contract, error)
 	return store.Contract{Consumer: name, Revision: s.contracts[name].Revision, Terms: bytes.Clone(s.contracts[name].Terms)}, nil
 }
 
+// WatchContract leaves the polls to its caller; see [store.Lifecycle].
+func (*Store) WatchContract(context.Context, string, int64, time.Duration) (news <-chan struct{}, stop func()) {
+	return nil, func() {}
+}
+
 // SaveAudited stores the next revision of a contract, with an entry in the audit trail; see [store.Lifecycle].
 func (s *Store) SaveAudited(_ context.Context, contract store.Contract, entry store.TrailEntry) error {
 	if err := rules.CheckAuthor("save contract", entry.Who, entry.Why); err != nil {

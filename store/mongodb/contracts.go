@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/internal/rules"
@@ -73,6 +74,11 @@ func (s *Store) Contract(ctx context.Context, name string) (store.Contract, erro
 // SaveContract stores the next revision of a contract; see [store.Contracts].
 func (s *Store) SaveContract(ctx context.Context, contract store.Contract) error {
 	return s.saveContract(ctx, contract, func(save func(context.Context) error) error { return s.do(ctx, "save contract", save) })
+}
+
+// WatchContract leaves the polls to its caller; see [store.Lifecycle].
+func (*Store) WatchContract(context.Context, string, int64, time.Duration) (news <-chan struct{}, stop func()) {
+	return nil, func() {}
 }
 
 // SaveAudited stores the next revision of a contract, with an entry in the audit trail; see [store.Lifecycle].

@@ -42,6 +42,11 @@ func pausingAndRebuilding() []fact {
 				found, err = b.lifecycle().Contract(t.Context(), " state")
 				require.NoError(t, err)
 				require.Equal(t, next, found)
+				news, stop := b.lifecycle().WatchContract(t.Context(), " state", revision, time.Millisecond)
+				if news != nil {
+					<-news
+				}
+				stop()
 			}
 			entries, err := b.Repairs.Repaired(t.Context(), 10)
 			require.NoError(t, err)

@@ -43,7 +43,8 @@ type Deployment struct {
 	Logger *slog.Logger
 
 	peers   peers
-	follows bool // pauses and rebuilds
+	follows bool  // pauses and rebuilds
+	obeyed  int64 // their last revision
 	faults  logs.Tally
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/store"
@@ -16,7 +15,7 @@ import (
 
 // Follow passes each change on to the consumers, until ctx ends.
 func (r *Deployment) Follow(ctx context.Context) {
-	for r.follows && deadline.Sleep(ctx, lifecycle.ReadEvery) {
+	for r.follows && lifecycle.AwaitChange(ctx, lifecycle.RoleOf(r.Store), r.obeyed) {
 		r.FollowOnce(ctx)
 	}
 }
@@ -43,6 +42,7 @@ func (r *Deployment) followOn(ctx context.Context, st Store) error {
 }
 
 func (r *Deployment) obey(ctx context.Context, state lifecycle.State) {
+	r.obeyed = state.Revision
 	for _, one := range r.Consumers {
 		if !one.Observes {
 			one.Lineage.Store(state.LineageOf(one.Name))

@@ -146,6 +146,10 @@ func (s scene) register(ctx context.Context) {
 	}
 	must(s.st.Contracts(ctx))
 	must(s.st.Contract(ctx, name))
+	if news, stop := s.st.WatchContract(ctx, name, 1, time.Millisecond); news != nil {
+		<-news
+		stop()
+	}
 	paused := store.TrailEntry{Consumer: billing.Name, Verb: "pause", Who: "operator", Why: "a test"}
 	check(s.st.SaveAudited(ctx, store.Contract{Consumer: name, Revision: 3, Terms: []byte(`{}`)}, paused))
 }

@@ -39,7 +39,7 @@ func holdsOverAKill(t *testing.T, b *bed) {
 	loadUntil := func(after time.Duration) {
 		b.until("the witness has gone on", func() bool { b.send(2); return b.witnessed(paused.Add(after)) })
 	}
-	loadUntil(lifecycle.ReadEvery + time.Second)
+	loadUntil(3 * time.Second)
 	first.says("consumer is paused").kill() // it is the one that reads, where only one does
 	first = b.spawn(roles...)
 	loadUntil(max(promised, time.Since(paused)+back) + time.Second)
@@ -205,7 +205,7 @@ func TestPause_AMessageThatHasWaitedForAConnectionTurnsBack(t *testing.T) {
 			b.until("the message has reached the consumer", arrived.Load)
 			b.pause(p)
 			noticed := time.Now()
-			b.until("no handler may start", func() bool { return time.Since(noticed) > promised-lifecycle.ReadEvery })
+			b.until("no handler may start", func() bool { return time.Since(noticed) > promised/2 })
 			release()
 			b.goesOnFor(time.Second)
 			require.Empty(t, b.book(billing))

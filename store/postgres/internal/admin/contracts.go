@@ -3,7 +3,11 @@ package admin
 import (
 	"context"
 	"fmt"
+	"strconv"
+	"strings"
+	"time"
 
+	"github.com/oncebox/oncebox/internal/pgshared/lookout"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
@@ -32,6 +36,13 @@ func (s *Store) Contract(ctx context.Context, name string) (store.Contract, erro
 		return on.Rows(ctx, s.db.In(readContract), []any{name}, func(scan func(...any) error) error { return scan(&found.Revision, &found.Terms) })
 	})
 	return found, db.Unavailable("read contract", err)
+}
+
+const hasOtherRevision = `coalesce((SELECT revision FROM oncebox.consumer_contract WHERE name = $name), 0) <> $revision`
+
+// WatchContract watches for another revision; see [store.Lifecycle]. It needs a pool of pgx without hooks.
+func (s *Store) WatchContract(ctx context.Context, name string, revision int64, every time.Duration) (news <-chan struct{}, stop func()) {
+	return s.db.Watch(ctx, strings.NewReplacer("$name", lookout.Text(name), "$revision", strconv.FormatInt(revision, 10)).Replace(hasOtherRevision), every)
 }
 
 const insertContract = `
