@@ -3,8 +3,8 @@ module github.com/oncebox/oncebox/cmd/redis
 go 1.26.0
 
 require (
-	github.com/oncebox/oncebox v0.0.0-20261231051020-dedde3b64376
-	github.com/oncebox/oncebox/store/redis v0.0.0-20261231051020-dedde3b64376
+	github.com/oncebox/oncebox v0.0.0-20261231081130-0c1d8a4e5004
+	github.com/oncebox/oncebox/store/redis v0.0.0-20261231081130-0c1d8a4e5004
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/spf13/cobra v1.10.2
 )

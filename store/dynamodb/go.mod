@@ -6,7 +6,7 @@ require (
 	github.com/aws/aws-sdk-go-v2 v1.51.1
 	github.com/aws/aws-sdk-go-v2/service/dynamodb v1.76.2
 	github.com/aws/smithy-go v1.31.2
-	github.com/oncebox/oncebox v0.0.0-20261231051020-dedde3b64376
+	github.com/oncebox/oncebox v0.0.0-20261231081130-0c1d8a4e5004
 	github.com/stretchr/testify v1.12.1
 )
 
