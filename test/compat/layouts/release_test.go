@@ -18,7 +18,7 @@ import (
 )
 
 // builds has the releases with these stores.
-var builds = map[string]func() ([]byte, error){"a31056e4": buildOnce("a31056e4"), "e0af4f26": buildOnce("e0af4f26")}
+var builds = map[string]func() ([]byte, error){"a31056e4": buildOnce("a31056e4"), "e0af4f26": buildOnce("e0af4f26"), "d158059e": buildOnce("d158059e")}
 
 var (
 	stepFlag  = flag.String("step", "", "the only step to take, as the release does")
