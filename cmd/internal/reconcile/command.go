@@ -88,7 +88,11 @@ The WHAT column classifies each difference, and the output says what to do about
 Nothing is changed without --apply, which completes a record with an unknown outcome if the export
 proves all its calls. The handler's database writes are not made. It also releases those that are
 lacking, redrives their messages, and turns back compensated sagas.
-Other differences are not fixed: check them with the provider.`
+Other differences are not fixed: check them with the provider.
+
+The file of --explained is UTF-8, with one ID of a payment or refund on each line. Commas or spaces
+may separate IDs too. A line that begins with # is a comment. A line with other text, even after an
+ID, is refused. Only --apply creates a missing file.`
 
 // recordStore is what the command needs of a store.
 type recordStore interface {
@@ -131,9 +135,6 @@ func Command() *cobra.Command {
 		}
 		r := reconciliation{Page: s.Page, store: st, order: o, Comparison: Comparison{Provider: provider, Since: now.Add(-since), Sure: until != ""}}
 		r.IgnoreAmounts, r.restored = ignoreAmounts, restoration{release: release, hasSince: flags.Changed("since")}
-		if r.restored.explained, err = readExplanations(explained); err != nil {
-			return err
-		}
 		if r.Sure {
 			if r.Until, err = endOfData(until, now); err != nil {
 				return err
@@ -143,6 +144,12 @@ func Command() *cobra.Command {
 		defer debug.SetGCPercent(debug.SetGCPercent(30))
 		if err := r.load(ctx, file, columns); err != nil {
 			return err
+		}
+		if r.restored.explained, err = readExplanations(explained, r.Export, !o.Dry); err != nil {
+			return fmt.Errorf("--explained: %w", err)
+		}
+		if explained != "" {
+			s.Note("--explained: %s", r.restored.explained.summary())
 		}
 		if err := r.run(ctx); err != nil {
 			return err

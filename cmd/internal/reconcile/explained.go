@@ -6,74 +6,78 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
-	"github.com/oncebox/oncebox/cmd/internal/statement"
+	"github.com/oncebox/oncebox/cmd/internal/cli"
 )
 
-// explanations are the ids in an export that are known to belong to no held record. They are kept in a file, since a record that was
+// explanations are the IDs in an export that are known to belong to no held record. They are kept in a file, since a record that was
 // completed after a restore has no calls by which a later run could find its payment.
 type explanations struct {
-	file string // empty if there is none
-	ids  map[string]bool
+	file  string // empty if there is none
+	isNew bool
+	idList
 }
 
-// maxExplainedBytes has room for the id of each of [MaxRows].
+// maxExplainedBytes has room for the ID of each row of the largest export.
 const maxExplainedBytes = 64 * MaxRows
 
-// readExplanations takes a file that is missing for an empty one. Its ids are separated by lines or commas.
-func readExplanations(file string) (explanations, error) {
-	e := explanations{file, make(map[string]bool)}
+// readExplanations reads the file of --explained. Only a run that may write the file accepts a missing one, in a folder that exists.
+func readExplanations(file string, export *Export, mayCreate bool) (explanations, error) {
+	e := explanations{file: file}
 	if file == "" {
 		return e, nil
 	}
-	if about, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
-		return e, nil
-	} else if err == nil && (!about.Mode().IsRegular() || about.Size() > maxExplainedBytes) {
-		return e, fmt.Errorf("--explained is not a file of at most %d bytes", maxExplainedBytes)
+	about, err := os.Stat(file)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && mayCreate:
+		e.isNew = true
+		_, err = os.Stat(filepath.Dir(file))
+		return e, err
+	case errors.Is(err, fs.ErrNotExist):
+		return e, fmt.Errorf("there is no file %s: check the path. If nothing is explained yet, leave the flag out or create an empty file", file)
+	case err != nil:
+		return e, err
+	case !about.Mode().IsRegular() || about.Size() > maxExplainedBytes:
+		return e, fmt.Errorf("not a file of at most %d bytes", maxExplainedBytes)
 	}
 	text, err := os.ReadFile(file)
 	if err != nil {
-		return e, fmt.Errorf("--explained: %w", err)
+		return e, err
 	}
 	if !utf8.Valid(text) || bytes.ContainsRune(text, 0) {
-		return e, errors.New("--explained: save the file as UTF-8")
+		return e, errors.New("save the file as UTF-8")
 	}
-	for id := range strings.FieldsFuncSeq(strings.TrimPrefix(string(text), "\uFEFF"), func(r rune) bool { return r == ',' || unicode.IsControl(r) }) {
-		e.ids[strings.TrimSpace(id)] = true
-	}
-	return e, nil
+	e.idList, err = parseIDs(string(text), export)
+	return e, err
 }
 
-// markIn lets the explained refunds count as ours.
-func (e explanations) markIn(export *Export) {
-	for id := range e.ids {
-		for one := range export.find(byObject, id) {
-			if one.kind == statement.Refund {
-				one.marks |= wanted
-			}
-		}
+// summary says what was read.
+func (e explanations) summary() string {
+	if e.isNew {
+		return fmt.Sprintf("there is no file %s, so no ID was read. The first payment that is completed creates the file; if you have one already, check the path", e.file)
 	}
+	text := cli.Counted(len(e.ids), "ID") + " read"
+	if len(e.unmatched) == 0 {
+		return text
+	}
+	text += fmt.Sprintf("; %s no row of the export: %s", cli.Agreeing(len(e.unmatched), "matches", "match"), strings.Join(e.unmatched[:min(len(e.unmatched), MaxObjects)], ", "))
+	if len(e.unmatched) > MaxObjects {
+		text += ", and more"
+	}
+	return text
 }
 
-// add appends the objects of differences to the file, if there is one.
-func (e explanations) add(differences []Difference) error {
-	var lines strings.Builder
-	for _, one := range differences {
-		for _, id := range one.Objects {
-			if id != "?" && !e.ids[id] {
-				lines.WriteString("\n" + id)
-			}
-		}
-	}
-	if e.file == "" || lines.Len() == 0 {
+// add appends IDs to the file, if there is one.
+func (e explanations) add(ids []string) error {
+	if e.file == "" || len(ids) == 0 {
 		return nil
 	}
 	file, err := os.OpenFile(e.file, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	if err == nil {
-		_, err = file.WriteString(lines.String())
+		_, err = file.WriteString("\n" + strings.Join(ids, "\n") + "\n") // the file's last line may lack its end
 		err = errors.Join(err, file.Close())
 	}
 	if err != nil {

@@ -173,6 +173,29 @@ func (e *Export) objectOf(r *row) string {
 	return string(e.objects[r.object/pieceBytes][r.object%pieceBytes:][:r.length])
 }
 
+// ObjectsAmong returns those of the texts that are the ID of a row.
+func (e *Export) ObjectsAmong(texts map[string]bool) map[string]bool {
+	found := make(map[string]bool)
+	for i := range e.rows {
+		id := e.objectOf(&e.rows[i])
+		if id != "" && texts[id] {
+			found[id] = true
+		}
+	}
+	return found
+}
+
+// markExplained lets the refunds with these IDs count as ours.
+func (e *Export) markExplained(ids map[string]bool) {
+	for id := range ids {
+		for one := range e.find(byObject, id) {
+			if one.kind == statement.Refund {
+				one.marks |= wanted
+			}
+		}
+	}
+}
+
 // Matched counts the rows whose key or reference matches a record compared so far, and the payments and refunds whose
 // key or reference matches none.
 func (e *Export) Matched() (ours, others int) {

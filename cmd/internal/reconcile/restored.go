@@ -61,7 +61,7 @@ func habitsOf(all map[string]*habits, name string) *habits {
 func (r *reconciliation) findHeld(ctx context.Context) error {
 	const page = 1000
 	r.restored.habits, r.restored.kinds = make(map[string]*habits), make(map[string]*habits)
-	r.restored.explained.markIn(r.Export)
+	r.Export.markExplained(r.restored.explained.ids)
 	watched, can := r.store.(store.Watched)
 	if !can {
 		return nil
@@ -168,7 +168,7 @@ func (r *reconciliation) decideHeld(ctx context.Context) error {
 			}
 		}
 		if verb == store.ResolveCompleted && !r.order.Dry {
-			if err := r.restored.explained.add(one.differences); err != nil {
+			if err := r.restored.explained.add(r.newlyExplained(one.differences)); err != nil {
 				return err
 			}
 		}
@@ -181,6 +181,18 @@ func (r *reconciliation) decideHeld(ctx context.Context) error {
 		r.Note("%s to no record yet: unless its saga is turning back, find out whose it is before you retry sagas", cli.Agreeing(left.refunds, "refund belongs", "refunds belong"))
 	}
 	return nil
+}
+
+// newlyExplained returns the IDs in a completed record's differences that the operator's list lacks.
+func (r *reconciliation) newlyExplained(differences []Difference) (ids []string) {
+	for _, one := range differences {
+		for _, id := range one.Objects {
+			if id != "?" && !r.restored.explained.ids[id] {
+				ids = append(ids, id)
+			}
+		}
+	}
+	return ids
 }
 
 func (h *held) difference(what Verdict) Difference {
