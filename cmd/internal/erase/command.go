@@ -18,6 +18,7 @@ const help = `Erase one person's data from all tables, and list what remains.
 Pass each identifier of the person, such as a customer number, an address or a phone number. To keep them out
 of the process list and the shell's history, pass none, and give them on standard input, one on each line.
 You can give up to 100 identifiers, of at least four characters each. Standard input may be UTF-8 or UTF-16.
+A line that looks like a comment, a title or several identifiers is refused, unless it is in double quotes.
 
 An identifier is found in upper and lower case, and inside these encodings, even if they are nested: JSON, URL and
 HTML escapes, Base64, hex, quoted-printable, gzip, zlib, UTF-16, Latin-1, protobuf, MessagePack, CBOR and Avro.

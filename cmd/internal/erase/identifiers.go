@@ -30,6 +30,17 @@ func personOf(args []string, in io.Reader) (*Person, error) {
 // severalCells matches a line of a table. A comma before a space is part of a name, as in "Müller, Jürgen".
 var severalCells = regexp.MustCompile(`[;\t]|,\S`)
 
+// doubtfulLines are not plainly one identifier. A search for the whole line would miss the person, or find other people.
+var doubtfulLines = []struct {
+	pattern *regexp.Regexp
+	what    string
+}{
+	{regexp.MustCompile(`(^|\s)(#+|--)(\s|$)|(^|\s)//|\s#\pL{2}`), "a comment"},
+	{regexp.MustCompile(`^[-*•]\s`), "the mark of a list"},
+	{regexp.MustCompile(`\S@\S+\s|\s\S+@\S|^\S*\pL[-_]\S*\d\S*\s+\S*\pL[-_]\S*\d`), "more than one identifier"},
+	{regexp.MustCompile(`(?i)^(identifier|e-?mail|name|phone|address|(customer|user)([-_ ]?id)?)s?:?$`), "the title of a column"},
+}
+
 // readIdentifiers reads a list as editors and spreadsheets save it. It refuses a line with several cells: searching
 // for that as a whole would find nothing, and pass for an erasure.
 func readIdentifiers(in io.Reader) (identifiers []string, _ error) {
@@ -43,6 +54,11 @@ func readIdentifiers(in io.Reader) (identifiers []string, _ error) {
 		inner, quoted := cellOf(line)
 		if !quoted && severalCells.MatchString(line) {
 			return nil, fmt.Errorf("line %d has several cells: put one identifier on each line, in double quotes if it has a comma or a semicolon", i+1)
+		}
+		for _, doubt := range doubtfulLines {
+			if !quoted && doubt.pattern.MatchString(line) {
+				return nil, fmt.Errorf("line %d seems to have %s: put one identifier on each line and nothing else, or the line in double quotes if it is one", i+1, doubt.what)
+			}
 		}
 		if strings.TrimSpace(inner) != "" {
 			identifiers = append(identifiers, inner)
