@@ -13,7 +13,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/conflict"
 	"github.com/oncebox/oncebox/internal/msgtype"
-	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/internal/roles"
 )
 
 // HandleAll is like [Handle], for a handler that writes many messages with one statement or a COPY. It gets the new
@@ -97,8 +97,8 @@ const defaultBatch = 100
 func (s *subscriber) takesAll() bool { return s.handlers[0].runAll != nil }
 
 // fitBatches completes the settings of a consumer with [HandleAll].
-func (s *Settings) fitBatches(st roles) error {
-	if s.Batch == 0 && has[store.Batches](st) {
+func (s *Settings) fitBatches(st *roles.Store) error {
+	if s.Batch == 0 && st.Batches != nil {
 		s.Batch = defaultBatch
 	}
 	if len(s.Middleware) > 0 {

@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/msgtype"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/internal/sagas/receiver"
@@ -160,7 +161,7 @@ func (c *core) fitCommands(w *wired) error {
 			wrong = append(wrong, errors.New(why))
 		}
 	}
-	if !has[store.Sagas](c.db.store) {
+	if c.db.roles.Sagas == nil {
 		wrong = append(wrong, mistake.Within("HandleCommand", errNoSagas))
 	}
 	refuse(w.handlers[0].isRaw(), "HandleCommand: takes no *message.Message")
@@ -185,14 +186,14 @@ func compensationsApart(others func(*message.Message) string) func(*message.Mess
 }
 
 // newReceiver returns what answers the commands of a consumer.
-func (w *wired) newReceiver(st roles, by engine.Holder) *receiver.Receiver {
+func (w *wired) newReceiver(st *roles.Store, by engine.Holder) *receiver.Receiver {
 	c := w.scope.of
 	var results store.Sagas
 	if w.takes() == commands {
-		results, _ = st.(store.Sagas)
+		results = st.Sagas
 	}
 	return &receiver.Receiver{
-		Consumer: store.Consumer{Name: w.name, Retention: w.settings.Retention}, Engine: by, Store: st, Results: results, AnswerTopic: w.settings.AnswerTopic,
+		Consumer: store.Consumer{Name: w.name, Retention: w.settings.Retention}, Engine: by, Store: st.Inbox, Results: results, AnswerTopic: w.settings.AnswerTopic,
 		Patient: w.takes() == commands && w.mayDefer && !w.settings.NoDefer,
 		Within: func(ctx context.Context, command *message.Message) context.Context {
 			inside := w.scope
@@ -250,7 +251,7 @@ func (c *core) guardCommands(w *wired, among []*wired) []message.HandlerMiddlewa
 		return all
 	}
 	refuses := func() bool { // its rules are known once it has signed
-		return w.contract.Rules() == contract.Strict && w.settings.Version == nil && has[store.Appender](c.db.store)
+		return w.contract.Rules() == contract.Strict && w.settings.Version == nil && c.db.roles.Appender != nil
 	}
 	return []message.HandlerMiddleware{w.receiver.Guard(all, refuses)}
 }

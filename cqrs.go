@@ -98,7 +98,7 @@ func (h *hooks) handle(as called, msg *message.Message, value any, protect func(
 	if err == nil && as.group {
 		err = k.AgreesOnTenant(by.first)
 	}
-	if err == nil && k.IsVersioned() && by.settings.Mode != dedup.Observe && !has[store.Versioned](h.of.db.store) {
+	if err == nil && k.IsVersioned() && by.settings.Mode != dedup.Observe && h.of.db.roles.Versioned == nil {
 		err = mistake.Within("Version", errNoVersions)
 	}
 	if err = mistake.Within(mistake.Consumer(name), err); err == nil {
@@ -157,7 +157,7 @@ func (h *hooks) consumerOf(ctx context.Context, as called, first *msgtype.Type) 
 	}
 	made := &hookedConsumer{settings: *settings, first: first}
 	settings.Types = first.CQRSTerms(as.typ, as.group, settings.forTypes()).Keys
-	msgtype.KeyByType(&settings.Config, has[store.Versioned](h.of.db.store))
+	msgtype.KeyByType(&settings.Config, h.of.db.roles.Versioned != nil)
 	if err := running.keepLonger(ctx, &settings.Config, message.SubscribeTopicFromCtx(ctx)); err != nil {
 		return nil, err
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/health"
 	"github.com/oncebox/oncebox/internal/namespace"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/jobs"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/saga"
@@ -30,7 +31,7 @@ import (
 type Database[Tx any] struct {
 	open     func(Config) (database, error)
 	txFrom   func(context.Context) (Tx, error)
-	appender func(roles, Tx) store.Appender
+	appender func(baseStore, Tx) store.Appender
 }
 
 // Store is the store of a service, with the roles that the packages of oncebox ask for.
@@ -44,8 +45,8 @@ type Store interface {
 	store.DeadLetters
 }
 
-// roles are those that every store of a service has.
-type roles interface {
+// baseStore has the roles that every store of a service has.
+type baseStore interface {
 	jobs.Store
 	console.Roles
 	health.Store
@@ -54,7 +55,8 @@ type roles interface {
 
 // database is an opened [Database].
 type database struct {
-	store  roles
+	store  baseStore
+	roles  *roles.Store // of store
 	config postgres.Config
 	pool   *pgxpool.Pool // nil on database/sql
 	owned  bool          // the service closes the pool
@@ -107,7 +109,7 @@ func Pool(pool *pgxpool.Pool, config postgres.Config) Database[pgx.Tx] {
 }
 
 func onPgx(open func(Config) (database, error)) Database[pgx.Tx] {
-	return Database[pgx.Tx]{open, postgres.TxFrom, func(st roles, tx pgx.Tx) store.Appender {
+	return Database[pgx.Tx]{open, postgres.TxFrom, func(st baseStore, tx pgx.Tx) store.Appender {
 		if on, is := st.(*postgres.Store); is {
 			return on.Tx(tx)
 		}
@@ -139,7 +141,7 @@ func openPool(pool *pgxpool.Pool, config postgres.Config, service Config) (datab
 // [Config].Migrate needs the driver of pgx.
 func SQL(db *sql.DB, config postgres.Config) Database[*sql.Tx] {
 	open := func(service Config) (database, error) { return openSQL(db, config, service) }
-	return Database[*sql.Tx]{open, postgres.SQLTxFrom, func(st roles, tx *sql.Tx) store.Appender {
+	return Database[*sql.Tx]{open, postgres.SQLTxFrom, func(st baseStore, tx *sql.Tx) store.Appender {
 		if on, is := st.(*postgres.SQLStore); is {
 			return on.Tx(tx)
 		}
@@ -205,7 +207,7 @@ func On[Tx any](backend Backend[Tx]) Database[Tx] {
 		return database{store: backend, backend: backend}, nil
 	}
 	txFrom := func(ctx context.Context) (Tx, error) { return backend.TxFrom(ctx) }
-	return Database[Tx]{open, txFrom, func(st roles, _ Tx) store.Appender { return appenderOf(st) }}
+	return Database[Tx]{open, txFrom, func(st baseStore, _ Tx) store.Appender { return appenderOf(st) }}
 }
 
 // answers returns an error unless the database admits the service, with or without its tables.
@@ -297,7 +299,7 @@ const apartConnections = 2
 
 // apart returns a store whose queries take no connection from handlers, where the driver allows that. Its pool is nil otherwise, and
 // must be closed.
-func (d database) apart() (roles, *pgxpool.Pool, error) {
+func (d database) apart() (baseStore, *pgxpool.Pool, error) {
 	if d.pool == nil {
 		return d.store, nil, nil
 	}

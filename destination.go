@@ -27,7 +27,7 @@ func (r *run) shareOutbox(ctx context.Context, record bool) error {
 		own = named.Destination(ctx)
 	}
 	for {
-		last, err := destination.Read(ctx, r.db.store)
+		last, err := destination.Read(ctx, r.db.roles)
 		if r.relay == nil { // it may mean to publish there
 			if own.IsOther(last.Broker) {
 				r.config.Logger.WarnContext(ctx, "what this service publishes goes to another broker, by the relay of another service",

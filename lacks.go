@@ -7,19 +7,13 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/lifecycle"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
 
 // A backend need not have every tier of package store. What a service would need of the others is refused here.
-
-// has reports whether a store has a role.
-func has[Role any](st roles) bool {
-	_, is := st.(Role)
-	return is
-}
 
 // lack is the error for what a store can't do. It wraps [errors.ErrUnsupported].
 type lack struct{ what, instead string }
@@ -38,18 +32,18 @@ func noTransactions(instead string) error {
 }
 
 // unmet returns what a consumer asks for, and the store lacks.
-func (w *wired) unmet(st roles) error {
+func (w *wired) unmet(st *roles.Store) error {
 	var wrong []error
 	set := w.settings
 	switch transactional := w.recovery == nil; {
-	case transactional && !store.HasTransactions(st):
+	case transactional && st.NoTransactions:
 		wrong = append(wrong, mistake.Within("Handle", noTransactions("add the handler with HandleLeased")))
-	case w.books() && !store.HasTransactions(st):
+	case w.books() && st.NoTransactions:
 		wrong = append(wrong, mistake.Within("book", noTransactions("pass nil and write in call")))
-	case transactional && set.Batch > 1 && !has[store.Batches](st):
+	case transactional && set.Batch > 1 && st.Batches == nil:
 		wrong = append(wrong, mistake.Within("Batch", lack{"batches (store.Batches)", "leave it at 1, and raise Concurrency"}))
 	}
-	if set.Version != nil && set.Mode != dedup.Observe && !has[store.Versioned](st) {
+	if set.Version != nil && set.Mode != dedup.Observe && st.Versioned == nil {
 		wrong = append(wrong, mistake.Within("Version", errNoVersions))
 	}
 	if set.Rebuilds != "" {
@@ -58,7 +52,7 @@ func (w *wired) unmet(st roles) error {
 	d := set.Defer
 	switch asked := d.OnDead == consumer.HoldKey || d.After != 0 || d.Limit != 0 || d.Concurrency != 0 || d.PollEvery != 0; {
 	case !asked || w.mayDefer:
-	case has[store.Deferring](st):
+	case st.Deferring != nil:
 		wrong = append(wrong, errors.New("Defer: a function leaves failed messages with the broker, since nothing runs between its calls"))
 	default:
 		wrong = append(wrong, mistake.Within("Defer", lack{"deferral (store.Deferring)", "failed messages stay with the broker, so set only its OrderingKey"}))
@@ -66,7 +60,7 @@ func (w *wired) unmet(st roles) error {
 	return errors.Join(wrong...)
 }
 
-func (w *wired) mayRebuild(st roles) error {
+func (w *wired) mayRebuild(st *roles.Store) error {
 	switch {
 	case w.recovery != nil:
 		return errors.New("a leased consumer would make its calls again")
@@ -76,14 +70,14 @@ func (w *wired) mayRebuild(st roles) error {
 		return errors.New("in observe mode, duplicates would take effect")
 	case w.settings.Rebuilds == w.name:
 		return errors.New("a rebuild needs a new name, and names the former one here")
-	case lifecycle.RoleOf(st) == nil:
+	case st.Lifecycle == nil:
 		return lack{"rebuilds (store.Lifecycle)", "use Postgres or MongoDB"}
 	}
 	return nil
 }
 
 // appenderOf returns the store's outbox, or one that refuses everything.
-func appenderOf(st roles) store.Appender {
+func appenderOf(st baseStore) store.Appender {
 	if appender, is := st.(store.Appender); is {
 		return appender
 	}

@@ -170,7 +170,7 @@ func (r *run) logNeeds(ctx context.Context) {
 	if r.config.LookEvery < 0 {
 		return
 	}
-	journal := triage.NewJournal(r.db.store, r.config.Logger)
+	journal := triage.NewJournal(r.db.roles, r.config.Logger)
 	for deadline.Sleep(ctx, cmp.Or(r.config.LookEvery, defaultLookEvery)) {
 		r.lookOnce(ctx, journal)
 	}

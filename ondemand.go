@@ -32,7 +32,7 @@ type asFunction = ondemand.Handle
 
 // becomeFunction is what [ondemand.Take] does.
 func (c *core) becomeFunction(replace ondemand.Replace) ondemand.Service {
-	f := &function{core: c, needs: triage.NewJournal(c.db.store, c.config.Logger)}
+	f := &function{core: c, needs: triage.NewJournal(c.db.roles, c.config.Logger)}
 	c.add(func() (err error) {
 		c.started, c.onDemand = true, true
 		c.config.Relay.LeaseFor = cmp.Or(c.config.Relay.LeaseFor, leaseInCall)
@@ -116,7 +116,7 @@ func (f *function) stopAfterRestore(ctx context.Context) {
 	}
 	ctx, cancel := shareOf(ctx, 0.25)
 	defer cancel()
-	if state, err := whole.Load(ctx, f.db.store); err == nil && !state.Until.Equal(f.restored) {
+	if state, err := whole.Load(ctx, f.db.roles); err == nil && !state.Until.Equal(f.restored) {
 		f.running.Store(nil)
 		if r.disconnect(); r.router != nil {
 			_ = r.router.Close() // no handler runs
@@ -183,7 +183,7 @@ func (f *function) Tend(ctx context.Context) error {
 	r := f.running.Load()
 	if r.relay != nil {
 		noting, cancel := shareOf(ctx, 0.25)
-		if err := destination.NoteCall(noting, f.db.store); err != nil {
+		if err := destination.NoteCall(noting, f.db.roles); err != nil {
 			f.config.Logger.DebugContext(ctx, "the scheduled call can't be recorded", "error", err)
 		}
 		cancel()
@@ -234,7 +234,7 @@ func (f *function) start(ctx context.Context) (*run, error) {
 	}
 	if err == nil {
 		var state whole.State
-		state, err = whole.Load(ctx, f.db.store)
+		state, err = whole.Load(ctx, f.db.roles)
 		f.restored = state.Until
 	}
 	if err == nil {

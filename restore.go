@@ -17,7 +17,7 @@ func (r *run) noticeRestore(ctx context.Context) {
 	now, err := r.db.store.Now(ctx)
 	var sign string
 	if err == nil {
-		sign, err = whole.Notice(ctx, r.db.store, now, func(since time.Time) string { return r.readAhead(ctx, since) })
+		sign, err = whole.Notice(ctx, r.db.roles, now, func(since time.Time) string { return r.readAhead(ctx, since) })
 	}
 	if sign != "" {
 		r.config.Logger.ErrorContext(ctx, "the database seems to have gone back, and no restore was begun: payments may be made again", "sign", sign,

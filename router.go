@@ -40,7 +40,7 @@ func (r *run) newRouter() (err error) {
 	for _, one := range r.wired {
 		one.contract.Defers = one.defers()
 		one.settings.Types = one.contract.Terms.Keys // with the spellings of earlier deployments
-		protector, err := one.protector(r.db.store)
+		protector, err := one.protector(r.db)
 		var chain []message.HandlerMiddleware
 		if err == nil {
 			engine.CoreOf(protector).JoinService(one.forEngine(true))

@@ -21,6 +21,7 @@ import (
 	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/internal/ondemand"
 	"github.com/oncebox/oncebox/internal/rehearsal"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
@@ -78,7 +79,7 @@ type Config struct {
 type Service[Tx any] struct {
 	core
 	txFrom   func(context.Context) (Tx, error)
-	appender func(roles, Tx) store.Appender
+	appender func(baseStore, Tx) store.Appender
 }
 
 // core is the part of a service that does not depend on the type of its transaction.
@@ -128,6 +129,7 @@ func New[Tx any](db Database[Tx], config Config) *Service[Tx] {
 		s.db, s.unusable = unusable(err), true
 		s.wrong = append(s.wrong, mistake.Within("database", err))
 	}
+	s.db.roles = roles.Of(s.db.store)
 	s.monitor, err = newMonitor(s.db, config)
 	s.wrong = append(s.wrong, err)
 	return s

@@ -100,8 +100,8 @@ func (r *run) needsFlow() bool {
 // findFormerDeferrals looks at the consumers that defer no longer. What they have left must still be retried, and a redrive
 // may still come through the database.
 func (r *run) findFormerDeferrals(ctx context.Context) error {
-	reader, has := r.db.store.(store.DeferralReader)
-	if !has || !slices.ContainsFunc(r.wired, func(one *wired) bool { return !one.defers() }) {
+	reader := r.db.roles.DeferralReader
+	if reader == nil || !slices.ContainsFunc(r.wired, func(one *wired) bool { return !one.defers() }) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
@@ -123,9 +123,9 @@ func (r *run) findFormerDeferrals(ctx context.Context) error {
 
 func (r *run) connect(ctx context.Context) error {
 	switch {
-	case r.source == nil && len(r.consumers) == 0 && (r.config.NoRelay || !has[store.Outbox](r.db.store)):
+	case r.source == nil && len(r.consumers) == 0 && (r.config.NoRelay || r.db.roles.Outbox == nil):
 		return nil
-	case r.source == nil && !has[store.Outbox](r.db.store):
+	case r.source == nil && r.db.roles.Outbox == nil:
 		return errors.New("missing; see package broker")
 	case r.source == nil:
 		return errors.New("missing; see package broker. All services of a database share its outbox, so they need the same; one without handlers may set NoRelay instead")
@@ -175,8 +175,8 @@ func (r *run) keepLonger(ctx context.Context, config *consumer.Config, topic str
 }
 
 func (r *run) newRelay(ctx context.Context) error {
-	st, can := r.db.store.(store.Outbox)
-	if !can || r.config.NoRelay {
+	st := r.db.roles.Outbox
+	if st == nil || r.config.NoRelay {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)

@@ -29,7 +29,6 @@ import (
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/internal/text/spelling"
 	"github.com/oncebox/oncebox/outbox"
-	"github.com/oncebox/oncebox/store"
 )
 
 // Wiring combines the handlers and the settings of each consumer. It needs no connection.
@@ -141,7 +140,7 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 		wrong = errors.Join(wrong, errors.New("Isolation: the steps of a saga are READ COMMITTED; name the other consumers in Configure"))
 	}
 	if sub.takesAll() {
-		wrong = errors.Join(wrong, settings.fitBatches(c.db.store))
+		wrong = errors.Join(wrong, settings.fitBatches(c.db.roles))
 	}
 	w := &wired{subscriber: sub, settings: settings, ownKey: settings.Key != nil, scope: scope{of: c, outbox: settings.Outbox}, contract: settings.forContract(contract.Terms{
 		Broker: nameOf(c.config.Broker), Topic: sub.topic, Group: settings.Group, Leased: sub.recovery != nil, Keys: settings.Types,
@@ -163,11 +162,11 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 	}
 	settings.OuterCodePassesThrough = true // the router is the service's own, and has nothing before the consumer
 	outlast(&settings.Config)
-	w.mayDefer = has[store.Deferring](c.db.store) && !c.onDemand
-	if err := w.unmet(c.db.store); err != nil {
+	w.mayDefer = c.db.roles.Deferring != nil && !c.onDemand
+	if err := w.unmet(c.db.roles); err != nil {
 		return w, mistake.Within(mistake.Consumer(sub.name), wrong, err)
 	}
-	protector, err := w.protector(c.db.store)
+	protector, err := w.protector(c.db)
 	if err == nil {
 		_, err = w.deferring(protector, new(feed), nil)
 	}
@@ -290,14 +289,14 @@ func (w *wired) deferring(by protector, sub message.Subscriber, failures watermi
 }
 
 // protector builds the consumer.
-func (w *wired) protector(st roles) (made protector, err error) {
+func (w *wired) protector(db database) (made protector, err error) {
 	if w.recovery != nil {
-		made, err = consumer.NewLeased(st, w.settings.LeasedConfig)
+		made, err = consumer.NewLeased(db.store, w.settings.LeasedConfig)
 	} else {
-		made, err = consumer.New(st, w.settings.Config)
+		made, err = consumer.New(db.store, w.settings.Config)
 	}
 	if err == nil && w.receives {
-		w.receiver = w.newReceiver(st, made)
+		w.receiver = w.newReceiver(db.roles, made)
 	}
 	return made, err
 }

@@ -114,7 +114,7 @@ func (v *visit) pauseOrResume(ctx context.Context) error {
 		do, done, note = lifecycle.Pause, "paused", afterPause
 	}
 	return v.start(ctx, &run{Noun: "consumer", Done: done, Note: note, action: Pause, total: 1, change: func(ctx context.Context, _ int) error {
-		changed, err := do(ctx, st, order)
+		changed, err := do(ctx, v.optional.roles, order)
 		if err == nil && !changed {
 			return store.ErrChanged
 		}

@@ -99,7 +99,7 @@ func (c *Console) matchAt(ctx context.Context, at store.ConsumerState, key dedup
 		}
 	}
 	if defers {
-		if deferred, err := triage.DeferredOf(ctx, c.store, claim); err != nil || len(deferred) > 0 {
+		if deferred, err := triage.DeferredOf(ctx, c.optional.roles, claim); err != nil || len(deferred) > 0 {
 			return []match{{story, at.Name, "It is deferred"}}, err
 		}
 	}

@@ -40,7 +40,7 @@ func (c *Console) look(ctx context.Context) (look, error) {
 			}
 		})
 		if l.Overview, err = c.store.Overview(ctx); err == nil {
-			l.Deferrals, err = triage.DeferralsOf(ctx, c.store)
+			l.Deferrals, err = triage.DeferralsOf(ctx, c.optional.roles)
 		}
 		beside.Wait()
 		if err = cmp.Or(err, outboxErr); err != nil {
@@ -48,7 +48,7 @@ func (c *Console) look(ctx context.Context) (look, error) {
 		}
 		l.Deferrals = slices.DeleteFunc(l.Deferrals, func(one store.Deferrals) bool { return one.Messages == 0 })
 		facts := triage.Facts{Whole: l.Overview, Outbox: l.Outbox, Deferrals: l.Deferrals, Reports: l.reports}
-		if err := facts.Complete(ctx, c.store); err != nil {
+		if err := facts.Complete(ctx, c.optional.roles); err != nil {
 			return l, err
 		}
 		needs := facts.Needs()

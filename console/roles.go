@@ -5,13 +5,14 @@ import (
 	"net/http"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/lifecycle"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
 
 // optional holds the roles that a store may lack. sagas, outbox and lifecycle are then nil.
 type optional struct {
+	roles     *roles.Store
 	sagas     store.Sagas
 	outbox    store.Operator
 	lifecycle store.Lifecycle
@@ -20,10 +21,11 @@ type optional struct {
 }
 
 func optionalOf(st Roles) optional {
-	o := optional{command: triage.CommandOf, releases: triage.Releases(st), lifecycle: lifecycle.RoleOf(st)}
-	o.sagas, _ = st.(store.Sagas)
-	o.outbox, _ = st.(store.Operator)
-	if advising, has := st.(store.Advising); has {
+	found := roles.Of(st)
+	o := optional{roles: found, command: triage.CommandOf, releases: triage.Releases(found), lifecycle: found.Lifecycle}
+	o.sagas = found.Sagas
+	o.outbox = found.Operator
+	if advising := found.Advising; advising != nil {
 		o.command = advising.Command
 	}
 	return o
@@ -43,13 +45,13 @@ func (o optional) lacks(section string) (role string) {
 }
 
 // off returns the roles that the store lacks.
-func (o optional) off() (roles []string) {
+func (o optional) off() (missing []string) {
 	for _, section := range []string{"sagas", "outbox"} {
 		if role := o.lacks(section); role != "" {
-			roles = append(roles, role)
+			missing = append(missing, role)
 		}
 	}
-	return roles
+	return missing
 }
 
 // need refuses a request that needs a section's role, if the store lacks it.
@@ -84,7 +86,7 @@ func (o optional) outboxState(ctx context.Context) (store.OutboxState, error) {
 	}
 	state, err := o.outbox.State(ctx)
 	if err == nil {
-		_, err = triage.CountCalls(ctx, o.outbox, &state)
+		_, err = triage.CountCalls(ctx, o.roles, &state)
 	}
 	return state, err
 }

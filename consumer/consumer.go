@@ -20,6 +20,7 @@ import (
 	"github.com/oncebox/oncebox/internal/engine/greeting"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/msgtype/decoded"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -165,8 +166,9 @@ func New(st store.Inbox, config Config) (*Consumer, error) {
 		return nil, errors.New("new consumer: store: missing")
 	}
 	config = config.withDefaults()
-	err := errors.Join(engine.CheckTransactions(st, false), config.validate(nil), config.fits(st), engine.CheckHandlerTimeout(st, config.HandlerTimeout), config.needs(st),
-		engine.CheckIsolation(st, config.Isolation))
+	found := roles.Of(st)
+	err := errors.Join(engine.CheckTransactions(found, false), config.validate(nil), config.fits(found), engine.CheckHandlerTimeout(found, config.HandlerTimeout), config.needs(found),
+		engine.CheckIsolation(found, config.Isolation))
 	if err != nil {
 		return nil, fmt.Errorf("new consumer: %w", err)
 	}
@@ -285,17 +287,17 @@ func (c Config) validate(leased *dedup.LeasePolicy) error {
 }
 
 // needs returns an error if the store lacks a role that a setting needs.
-func (c Config) needs(st store.Inbox) error {
-	if _, has := st.(store.Versioned); c.Version != nil && c.Mode != dedup.Observe && !has {
+func (c Config) needs(st *roles.Store) error {
+	if c.Version != nil && c.Mode != dedup.Observe && st.Versioned == nil {
 		return errors.New("Version: the store lacks the role store.Versioned; " + engine.PassOnAdvice)
 	}
 	return nil
 }
 
 // fits compares the configuration with the limits of the store, if it has any.
-func (c Config) fits(st store.Inbox) error {
-	limited, ok := st.(store.Limited)
-	if !ok {
+func (c Config) fits(st *roles.Store) error {
+	limited := st.Limited
+	if limited == nil {
 		return nil
 	}
 	var wrong []error

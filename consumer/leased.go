@@ -19,6 +19,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -130,13 +131,14 @@ func NewLeased(st LeasedStore, config LeasedConfig) (*Leased, error) {
 	}
 	chosen := config.Answers.MaxBytes != 0
 	config = config.withDefaults()
-	bounds := engine.BoundsOf(st)
+	found := roles.Of(st)
+	bounds := found.Bounds()
 	if !chosen && bounds.ValueBytes > 0 {
 		config.Answers.MaxBytes = min(config.Answers.MaxBytes, bounds.ValueBytes)
 	}
-	wrong := errors.Join(config.validate(), config.needs(st), config.Answers.keeps(bounds))
+	wrong := errors.Join(config.validate(), config.needs(found), config.Answers.keeps(bounds))
 	if config.Mode == dedup.Observe {
-		wrong = errors.Join(engine.CheckTransactions(st, true), engine.CheckHandlerTimeout(st, config.HandlerTimeout), wrong)
+		wrong = errors.Join(engine.CheckTransactions(found, true), engine.CheckHandlerTimeout(found, config.HandlerTimeout), wrong)
 	}
 	if wrong != nil {
 		return nil, fmt.Errorf("new leased consumer: %w", wrong)

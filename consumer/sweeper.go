@@ -17,6 +17,7 @@ import (
 	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -85,24 +86,17 @@ type SweepEvent struct {
 // Sweeper deletes expired claims, records, answers and sagas in small chunks. Any number of sweepers may run, in the
 // consuming programs or elsewhere: only one at a time sweeps each part. A sweeper keeps running after errors.
 type Sweeper struct {
-	store     store.Sweeping
-	expiring  store.Expiring  // nil unless config has time limits
-	streaming store.Streaming // likewise
-	checker   checker         // nil if the store has no such hints
-	config    SweeperConfig
-	clock     steadyClock
-	rows      int // of the next piece
-	failures  int // in a row
-	restores  whole.Watch
+	store    store.Sweeping
+	roles    *roles.Store
+	config   SweeperConfig
+	clock    steadyClock
+	rows     int // of the next piece
+	failures int // in a row
+	restores whole.Watch
 }
 
 // checkTimeout bounds the check of the store at the start.
 const checkTimeout = 15 * time.Second
-
-// checker is the part of [store.Checking] that a sweeper uses.
-type checker interface {
-	Check(ctx context.Context, use store.Use) error
-}
 
 // NewSweeper returns a sweeper for st. The error lists every invalid field of config.
 func NewSweeper(st store.Sweeping, config SweeperConfig) (*Sweeper, error) {
@@ -123,12 +117,11 @@ func NewSweeper(st store.Sweeping, config SweeperConfig) (*Sweeper, error) {
 			wrong = append(wrong, fmt.Errorf("%s: %v is negative", field, value))
 		}
 	}
-	expiring, expires := st.(store.Expiring)
-	if !expires && max(config.Letters, config.Audit, config.Published) > 0 {
+	found := roles.Of(st)
+	if found.Expiring == nil && max(config.Letters, config.Audit, config.Published) > 0 {
 		wrong = append(wrong, errors.New("Letters, Audit, Published: the store lacks the role store.Expiring"))
 	}
-	streaming, streams := st.(store.Streaming)
-	if !streams && config.Streams > 0 {
+	if found.Streaming == nil && config.Streams > 0 {
 		wrong = append(wrong, errors.New("Streams: the store lacks the role store.Streaming"))
 	}
 	if err := errors.Join(wrong...); err != nil {
@@ -139,9 +132,8 @@ func NewSweeper(st store.Sweeping, config SweeperConfig) (*Sweeper, error) {
 		config.OnEvent = func(context.Context, SweepEvent) {}
 	}
 	config.Logger = logs.Or(config.Logger)
-	checker, _ := st.(checker)
 	return &Sweeper{
-		store: st, expiring: expiring, streaming: streaming, checker: checker, config: config, clock: steadyClock{since: time.Now()}, rows: firstPiece,
+		store: st, roles: found, config: config, clock: steadyClock{since: time.Now()}, rows: firstPiece,
 	}, nil
 }
 
@@ -170,12 +162,12 @@ func (s *Sweeper) Run(ctx context.Context) error {
 
 // checkStore logs setup problems, such as missing privileges that are needed only once a day.
 func (s *Sweeper) checkStore(ctx context.Context) {
-	if s.checker == nil {
+	if s.roles.Checker == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	if err := s.checker.Check(ctx, store.UseSweeper); err != nil && ctx.Err() == nil && !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrNoTables) {
+	if err := s.roles.Checker.Check(ctx, store.UseSweeper); err != nil && ctx.Err() == nil && !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrNoTables) {
 		s.config.Logger.ErrorContext(ctx, "sweeping fails in part until the store is set up for it; no restart is needed then", "error", err)
 	}
 }
@@ -186,7 +178,7 @@ func (s *Sweeper) checkStore(ctx context.Context) {
 func (s *Sweeper) Once(ctx context.Context) (map[store.SweepPart]int64, error) {
 	end := time.Now().Add(s.config.Budget)
 	removed := make(map[store.SweepPart]int64)
-	if restored, _ := s.restores.Held(ctx, s.store); restored.Open { // the replay needs old claims; an outage shows below
+	if restored, _ := s.restores.Held(ctx, s.roles); restored.Open { // the replay needs old claims; an outage shows below
 		return removed, nil
 	}
 	var failed []error
@@ -270,12 +262,12 @@ func (s *Sweeper) piece(ctx context.Context, part store.SweepPart) (store.Swept,
 	if after := s.limitOf(part); after > 0 {
 		order := store.ExpiryOrder{Part: part, After: after, Clock: s.clock.now(), Dry: s.config.Dry}
 		if part == store.SweepStreams {
-			return s.streaming.ExpireStreams(ctx, order)
+			return s.roles.Streaming.ExpireStreams(ctx, order)
 		}
-		done, err := s.expiring.Expire(ctx, order)
+		done, err := s.roles.Expiring.Expire(ctx, order)
 		return done.Swept, err
 	}
-	state, err := lifecycle.Load(ctx, s.store)
+	state, err := lifecycle.Load(ctx, s.roles)
 	if err != nil {
 		return store.Swept{}, err
 	}

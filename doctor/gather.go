@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store"
@@ -70,7 +71,7 @@ func (f *Facts) fromStore(ctx context.Context, st Store) (err error) {
 	if f.Outbox, err = st.State(ctx); err != nil {
 		return err
 	}
-	if _, err = triage.CountCalls(ctx, st, &f.Outbox); err != nil {
+	if _, err = triage.CountCalls(ctx, roles.Of(st), &f.Outbox); err != nil {
 		return err
 	}
 	if outbox, ok := st.(interface {
@@ -82,16 +83,16 @@ func (f *Facts) fromStore(ctx context.Context, st Store) (err error) {
 	} else if !f.noServer {
 		f.leftOut = append(f.leftOut, leftOut{"outbox-restored", "the method Restored"})
 	}
-	if f.StreamWaits, err = triage.StreamWaitsOf(ctx, st); err != nil {
+	if f.StreamWaits, err = triage.StreamWaitsOf(ctx, roles.Of(st)); err != nil {
 		return err
 	}
-	if f.lateEffects, err = triage.LateEffectsOf(ctx, st, f.Overview); err != nil {
+	if f.lateEffects, err = triage.LateEffectsOf(ctx, roles.Of(st), f.Overview); err != nil {
 		return err
 	}
-	if f.pauses, err = triage.PausesOf(ctx, st, f.Overview); err != nil {
+	if f.pauses, err = triage.PausesOf(ctx, roles.Of(st), f.Overview); err != nil {
 		return err
 	}
-	f.releases = triage.Releases(st)
+	f.releases = triage.Releases(roles.Of(st))
 	_, unwrapped := st.(store.Inbox)
 	_, defers := st.(store.Deferring)
 	if reader, can := st.(store.DeferralReader); can {

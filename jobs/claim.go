@@ -40,7 +40,7 @@ func (w *watch) claim(ctx context.Context, due plan) (state, error) {
 	if err != nil {
 		return 0, err
 	}
-	if restored, err := w.restores.Held(ctx, w.store); restored.Open || err != nil { // the run would miss what is still to be replayed
+	if restored, err := w.restores.Held(ctx, w.roles); restored.Open || err != nil { // the run would miss what is still to be replayed
 		return waits, err
 	}
 	if most := w.mostBeside(due); most > 0 {
@@ -284,7 +284,7 @@ func (r *run) call(ctx context.Context) (err error) {
 func (r *run) say(ctx context.Context, level slog.Level, text string, about ...any) {
 	facts := append([]any{"job", r.config.Name, "for", r.at, "claim", r.claim.String()}, about...)
 	if level >= slog.LevelWarn {
-		facts = append(facts, r.next("records", "show", r.claim.String())...)
+		facts = append(facts, r.roles.Next("records", "show", r.claim.String())...)
 	}
 	r.config.Logger.Log(ctx, level, text, facts...)
 }

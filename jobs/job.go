@@ -10,8 +10,8 @@ import (
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/unavailable"
-	"github.com/oncebox/oncebox/internal/wrapper"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -25,6 +25,7 @@ type Store interface {
 // Job runs a function once per scheduled time.
 type Job struct {
 	store    Store
+	roles    *roles.Store
 	config   Config
 	schedule schedule
 	runs     *engine.Leased
@@ -33,8 +34,6 @@ type Job struct {
 	pace   pace
 	// restores holds all runs while a restore is open.
 	restores whole.Watch
-	// next returns the log attribute with the command that an operator runs next, if the store knows it.
-	next func(arguments ...string) []any
 	// wall is this machine's clock. It is used only in reports.
 	wall func() time.Time
 }
@@ -51,7 +50,7 @@ type pace struct {
 // that it hides are about messages, and a job gets none.
 type unreported struct {
 	consumer.LeasedStore
-	wrapper.Own
+	roles.Carrier
 }
 
 // New returns a job that stores its runs in st. The error lists every invalid field of config.
@@ -68,31 +67,25 @@ func New(st Store, config Config) (*Job, error) {
 	if err = errors.Join(err, wrong, config.validate()); err != nil {
 		return nil, fmt.Errorf("new job: %w", err)
 	}
-	runs, err := consumer.NewLeased(unreported{st, wrapper.Around(st)}, config.leased())
+	found := roles.Of(st)
+	view := unreported{LeasedStore: st}
+	view.Carrier = roles.Carry(found.Narrow(view))
+	runs, err := consumer.NewLeased(view, config.leased())
 	if err != nil {
 		return nil, fmt.Errorf("new job: %w", err)
 	}
 	var writes *consumer.Consumer
 	if config.Transactional {
-		if writes, err = consumer.New(unreported{st, wrapper.Around(st)}, config.transactional(engine.BoundsOf(st))); err != nil {
+		if writes, err = consumer.New(view, config.transactional(found.Bounds())); err != nil {
 			return nil, fmt.Errorf("new job: Transactional: %w", err)
 		}
 	}
 	do := config.Do
 	config.Do = func(ctx context.Context, at time.Time) error { return unavailable.Mark(do(ctx, at)) }
 	return &Job{
-		store: st, config: config, schedule: times, runs: engine.LeasedOf(runs), writes: writes, next: adviceOf(st),
+		store: st, roles: found, config: config, schedule: times, runs: engine.LeasedOf(runs), writes: writes,
 		pace: pace{clock: 10 * time.Second, report: time.Minute}, wall: time.Now,
 	}, nil
-}
-
-// adviceOf returns the log attribute with an operator's next command, if the store knows that.
-func adviceOf(st Store) func(arguments ...string) []any {
-	advising, is := st.(store.Advising)
-	if !is {
-		return func(...string) []any { return nil }
-	}
-	return func(arguments ...string) []any { return []any{"next", advising.Command(arguments...)} }
 }
 
 // Run runs the job on its schedule until ctx is done, and retries while the database is unavailable. It

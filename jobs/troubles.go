@@ -62,7 +62,7 @@ func (w *watch) logTroubles(ctx context.Context, now time.Time, waiting bool) {
 		if hanging = append(hanging, one.For); !slices.ContainsFunc(w.troubles.hanging, one.For.Equal) {
 			facts := []any{"job", w.config.Name, "for", one.For, "running", now.Sub(one.Began).Round(time.Second).String()}
 			w.config.Logger.WarnContext(ctx, "run of a job seems to hang",
-				append(facts, w.next("records", "list", "--status", "processing", "--consumer", w.config.Name)...)...)
+				append(facts, w.roles.Next("records", "list", "--status", "processing", "--consumer", w.config.Name)...)...)
 		}
 	}
 	w.troubles.hanging = hanging

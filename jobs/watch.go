@@ -121,7 +121,7 @@ func (w *watch) start(ctx context.Context, now time.Time) error {
 // ownReports returns the job's reports, newest first.
 func (w *watch) ownReports(ctx context.Context) ([]store.Reported, error) {
 	foreign := func(one store.Reported) bool { return one.Consumer.Name != w.config.Name || one.Settings.Job == nil }
-	if finder, has := w.store.(store.ReportFinder); has {
+	if finder := w.roles.ReportFinder; finder != nil {
 		reports, err := finder.FindReports(ctx, w.config.Name, store.ReportsCurrent)
 		return slices.DeleteFunc(reports, foreign), err
 	}

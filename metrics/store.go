@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -66,7 +67,7 @@ func (m *Metrics) WatchStore(st Store, config StoreConfig) error {
 	}
 	c := &storeCollector{
 		store: st, config: config, descs: newStoreDescs(), consumers: newNamed(m.maxNames, itself),
-		turn: make(chan struct{}, 1), sagas: map[string]bool{}, journal: triage.NewJournal(st, logs.Or(config.Logger)),
+		turn: make(chan struct{}, 1), sagas: map[string]bool{}, journal: triage.NewJournal(roles.Of(st), logs.Or(config.Logger)),
 	}
 	if err := m.registerer.Register(c); err != nil {
 		return fmt.Errorf("watch store: %w", err)

@@ -40,7 +40,7 @@ type forService = metered.Handle
 
 // runAround is a [metered.Around].
 func (r *Relay) runAround(ctx context.Context, kind metered.Work, work func(context.Context) error) error {
-	if r.roles.operator == nil {
+	if r.roles.Operator == nil {
 		r.warnOfNoDrain(ctx)
 	} else if kind.IsCall() {
 		return r.runAfter(ctx, kind, work)
@@ -50,10 +50,10 @@ func (r *Relay) runAround(ctx context.Context, kind metered.Work, work func(cont
 	by, worked := &curfew{inCall: kind.IsCall()}, make(chan struct{})
 	var rung <-chan struct{}
 	var works int64
-	if r.roles.metered != nil {
+	if r.metered != nil {
 		appended, deafen := r.store.Appended()
 		defer deafen()
-		rung, works = appended, r.roles.metered.Works()
+		rung, works = appended, r.metered.Works()
 	}
 	all, working := errgroup.WithContext(ctx)
 	all.Go(func() error {
@@ -63,7 +63,7 @@ func (r *Relay) runAround(ctx context.Context, kind metered.Work, work func(cont
 	})
 	if kind != metered.Lasting && r.isShort(ctx, worked, rung) {
 		// Work that has not used the store is a call that is there to publish.
-		err := r.visit(relaying, by, r.roles.metered.Works() == works)
+		err := r.visit(relaying, by, r.metered.Works() == works)
 		return cmp.Or(all.Wait(), err)
 	}
 	all.Go(func() error {
@@ -81,7 +81,7 @@ const shortWork = 250 * time.Millisecond
 
 // isShort waits until the relay must start, and reports whether the work has returned by then.
 func (r *Relay) isShort(ctx context.Context, worked, rung <-chan struct{}) bool {
-	if r.roles.metered == nil {
+	if r.metered == nil {
 		return false
 	}
 	longest := r.config.PollMax
@@ -105,19 +105,19 @@ func (r *Relay) isShort(ctx context.Context, worked, rung <-chan struct{}) bool 
 
 // drain waits until no message from before its call is unpublished. Later ones are those of other processes.
 func (r *Relay) drain(ctx context.Context, by *curfew) {
-	if r.roles.operator == nil {
+	if r.roles.Operator == nil {
 		return
 	}
 	began, left, ends := time.Now(), metered.All, new(metered.Ends)
 	ctx, cancel := context.WithTimeout(ctx, by.limit(waiting, r.config.ShutdownGrace))
 	defer cancel()
 	isDrained := func() bool {
-		if r.roles.metered != nil {
-			left, _ = r.roles.metered.Unpublished(ctx, left, ends) // the relay logs an outage
+		if r.metered != nil {
+			left, _ = r.metered.Unpublished(ctx, left, ends) // the relay logs an outage
 			return left == 0
 		}
 		since := time.Since(began)
-		state, err := r.roles.operator.State(ctx)
+		state, err := r.roles.Operator.State(ctx)
 		return err == nil && state.Oldest() <= since
 	}
 	for !isDrained() {

@@ -28,7 +28,7 @@ func (r *Relay) runAfter(ctx context.Context, call metered.Work, work func(conte
 	by.set(ctx)
 	ctx = context.WithoutCancel(ctx) // the curfew ends the relay, and leaves it time to give its buckets back
 	switch {
-	case r.roles.metered != nil:
+	case r.metered != nil:
 		return cmp.Or(failed, r.visit(ctx, by, call == metered.Scheduled))
 	case call == metered.Scheduled:
 		r.tidyInCall(ctx, by)
@@ -37,7 +37,7 @@ func (r *Relay) runAfter(ctx context.Context, call metered.Work, work func(conte
 	}
 	asking, cancel := context.WithTimeout(ctx, by.limit(waiting, r.config.ShutdownGrace))
 	defer cancel()
-	switch state, err := r.roles.operator.State(asking); {
+	switch state, err := r.roles.Operator.State(asking); {
 	case call == metered.Scheduled && state.Parked > 0:
 		return cmp.Or(failed, r.runUntilDrained(ctx, by, retryInCall))
 	case state.Oldest() > 0, err != nil: // the relay logs an outage
@@ -64,7 +64,7 @@ func (r *Relay) runUntilDrained(ctx context.Context, by *curfew, least time.Dura
 func (r *Relay) tidyInCall(ctx context.Context, by *curfew) {
 	ctx, cancel := context.WithTimeout(ctx, by.limit(waiting, 2*tidyTimeout)/2)
 	defer cancel()
-	s := &session{Relay: r, broker: newBroker(), store: bounded{Outbox: r.store, holdups: r.roles.holdups, limit: r.config.LeaseFor}}
+	s := &session{Relay: r, broker: newBroker(), store: bounded{Outbox: r.store, holdups: r.holdups, limit: r.config.LeaseFor}}
 	held, unread := r.holdsDelayed(ctx) // the session that follows reports an error
 	for more := !held && unread == nil; more; {
 		moved, err := r.store.MoveDue(ctx, r.config.PageMessages)
@@ -74,7 +74,7 @@ func (r *Relay) tidyInCall(ctx context.Context, by *curfew) {
 		}
 	}
 	r.checkStore(ctx)
-	if s.tidyOnce(ctx); r.roles.expiring != nil && r.config.KeepPublished >= 0 {
+	if s.tidyOnce(ctx); r.roles.Expiring != nil && r.config.KeepPublished >= 0 {
 		s.expireOnce(ctx)
 	}
 }

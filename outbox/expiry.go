@@ -22,7 +22,7 @@ const (
 
 // expire deletes published messages when they are due. The store says when that is, so an idle relay hardly asks.
 func (s *session) expire(ctx context.Context) error {
-	if s.roles.expiring == nil || s.config.KeepPublished < 0 {
+	if s.roles.Expiring == nil || s.config.KeepPublished < 0 {
 		return nil
 	}
 	for wait, again := time.Second, time.Second; deadline.Sleep(ctx, wait); {
@@ -39,7 +39,7 @@ func (s *session) expire(ctx context.Context) error {
 func (s *session) expireOnce(ctx context.Context) time.Duration {
 	expiring, cancel := context.WithTimeout(ctx, tidyTimeout)
 	defer cancel()
-	done, err := s.roles.expiring.Expire(expiring, store.ExpiryOrder{Part: store.SweepPublished, After: s.config.KeepPublished})
+	done, err := s.roles.Expiring.Expire(expiring, store.ExpiryOrder{Part: store.SweepPublished, After: s.config.KeepPublished})
 	if err == nil {
 		return done.Next
 	}

@@ -16,14 +16,14 @@ const longestDeafness = 30 * time.Second
 // listen wakes the opener when other processes commit messages. Its failures don't end the session, since polling
 // finds those messages too. It ends with the session, so that it follows the relay to another server.
 func (s *session) listen(ctx context.Context) error {
-	if s.config.NoListen || s.call != nil || s.roles.listening == nil || s.voice.deaf {
+	if s.config.NoListen || s.call != nil || s.roles.Listening == nil || s.voice.deaf {
 		return nil
 	}
 	pause := backoff.NewExponentialBackOff()
 	pause.InitialInterval, pause.MaxInterval = firstRest, longestDeafness
 	for {
 		var since time.Time
-		err := s.roles.listening.ListenForAppends(ctx, func() {
+		err := s.roles.Listening.ListenForAppends(ctx, func() {
 			if since.IsZero() {
 				since = time.Now()
 				s.logListening(ctx, nil)

@@ -86,7 +86,7 @@ func (s *session) logDead(ctx context.Context, dead []store.Parked) {
 	for _, one := range dead {
 		facts := []any{"topic", one.Topic, "message", one.Number, "attempts", one.Attempts}
 		before := strconv.FormatInt(one.Number-1, 10)
-		facts = append(facts, s.roles.next("outbox", "parked", "--dead", "--after", before, "--limit", "1")...)
+		facts = append(facts, s.roles.Next("outbox", "parked", "--dead", "--after", before, "--limit", "1")...)
 		s.config.Logger.WarnContext(ctx, "outbox: message is dead, and stays parked", facts...)
 	}
 }

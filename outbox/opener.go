@@ -66,7 +66,7 @@ func (s *session) openWindows(ctx context.Context) error {
 		}
 		next = time.Now().Add(wait)
 		if rest := min(watchedPolls*wait, longestWatch); wait == s.config.PollMax && rest > wait && !found && s.mayWatch() {
-			if news, unwatch = s.roles.idling.WatchOutbox(ctx, s.last, wait); news != nil {
+			if news, unwatch = s.roles.Idling.WatchOutbox(ctx, s.last, wait); news != nil {
 				next = time.Now().Add(rest)
 			}
 		}
@@ -81,7 +81,7 @@ func (s *session) openWindows(ctx context.Context) error {
 const watchedPolls, longestWatch = 60, time.Minute
 
 // mayWatch reports whether the store can watch for all idle buckets. One that becomes idle later asks for a poll.
-func (s *session) mayWatch() bool { return s.roles.idling != nil && s.last.Cur != "" }
+func (s *session) mayWatch() bool { return s.roles.Idling != nil && s.last.Cur != "" }
 
 // open opens the next window of each idle bucket and hands it to the worker. It reports whether any has
 // messages. It does not block lease renewal.
@@ -148,7 +148,7 @@ func (s *session) open(ctx context.Context) (found bool, err error) {
 
 // poll returns the end of the cursors' next windows.
 func (s *session) poll(ctx context.Context, cursors []store.Cursor) (store.Opening, error) {
-	if s.roles.metered == nil {
+	if s.metered == nil {
 		return s.store.Open(ctx, beginnings(cursors))
 	}
 	var idle metered.Buckets
@@ -157,7 +157,7 @@ func (s *session) poll(ctx context.Context, cursors []store.Cursor) (store.Openi
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.store.limit)
 	defer cancel()
-	return s.roles.metered.Glance(ctx, idle)
+	return s.metered.Glance(ctx, idle)
 }
 
 // takeIdle marks the idle buckets as being opened, and returns their cursors.

@@ -16,6 +16,7 @@ import (
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/metered"
 	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -128,11 +129,13 @@ func (c RelayConfig) validate() error {
 // Relay publishes an outbox's messages through a sink.
 type Relay struct {
 	forService
-	store  store.Outbox
-	roles  roles
-	sink   Sink
-	config RelayConfig
-	panics logs.Tally // of its hook
+	store   store.Outbox
+	roles   *roles.Store
+	holdups store.HoldupReader // never nil
+	metered metered.Outbox     // nil unless the store charges for each request
+	sink    Sink
+	config  RelayConfig
+	panics  logs.Tally // of its hook
 
 	restores       whole.Watch
 	warnedOfGrants atomic.Bool
@@ -146,7 +149,8 @@ func NewRelay(st store.Outbox, sink Sink, config RelayConfig) (*Relay, error) {
 	if preferring, is := sink.(Pager); is && config.PageMessages == 0 {
 		config.PageMessages = preferring.PageMessages()
 	}
-	if _, is := st.(metered.Store); is && config.PollMax == 0 {
+	found := roles.Of(st)
+	if found.Metered != nil && config.PollMax == 0 {
 		config.PollMax = metered.PollMax
 	}
 	config = config.withDefaults()
@@ -154,7 +158,8 @@ func NewRelay(st store.Outbox, sink Sink, config RelayConfig) (*Relay, error) {
 		return nil, fmt.Errorf("new relay: %w", err)
 	}
 	warnOfHiddenResumer(sink, config.Logger)
-	r := &Relay{store: st, roles: rolesOf(st), sink: sink, config: config}
+	r := &Relay{store: st, sink: sink, config: config}
+	r.useRoles(found)
 	r.forService = metered.HandleOf(r.runAround)
 	return r, nil
 }
@@ -208,7 +213,7 @@ const checkTimeout = 5 * time.Second
 func (r *Relay) checkStore(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	if err := r.roles.check(ctx, store.UseRelay); err != nil && ctx.Err() == nil && !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrNoTables) {
+	if err := r.roles.Check(ctx, store.UseRelay); err != nil && ctx.Err() == nil && !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrNoTables) {
 		r.config.Logger.ErrorContext(ctx, "outbox: the store is not set up for all that a relay does; when it is, no restart is needed", "error", err)
 	}
 }

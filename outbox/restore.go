@@ -16,7 +16,7 @@ import (
 // dated returns the messages with an origin in each that lacks one, and may have been sent before the last restore. The argument is
 // not changed, since it may be parked.
 func (r *Relay) dated(ctx context.Context, messages []store.Outgoing) ([]store.Outgoing, error) {
-	state, err := r.restores.Held(ctx, r.store)
+	state, err := r.restores.Held(ctx, r.roles)
 	if state.Unreadable && !r.warnedOfGrants.Swap(true) {
 		r.config.Logger.WarnContext(ctx, "relay can't read whether its database was restored", "risk", "after a restore, old messages would pass for new ones",
 			"next", "apply `oncebox migrate grants --for relay` again")
@@ -35,6 +35,6 @@ func (r *Relay) dated(ctx context.Context, messages []store.Outgoing) ([]store.O
 
 // holdsDelayed reports whether delayed messages must wait although they are due.
 func (r *Relay) holdsDelayed(ctx context.Context) (bool, error) {
-	state, err := r.restores.Held(ctx, r.store)
+	state, err := r.restores.Held(ctx, r.roles)
 	return state.Open, err
 }

@@ -5,58 +5,20 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/oncebox/oncebox/internal/metered"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/wrapper"
 	"github.com/oncebox/oncebox/store"
 )
 
-// roles is what a store can do beyond [store.Outbox]. It is found out once, in [NewRelay].
-type roles struct {
-	// operator carries a promise, and is nil if it is missing; see [Relay.RunAround].
-	operator store.Operator
-
-	// listening is nil if it is missing; the relay then only polls.
-	listening store.Listening
-
-	// idling is nil if it is missing; an idle relay then polls by itself.
-	idling store.Idling
-
-	// expiring is nil if it is missing; published messages then stay until the store tidies them.
-	expiring store.Expiring
-
-	// metered is nil unless the store charges for each request.
-	metered metered.Outbox
-
-	// The others only add speed or hints, and are never nil.
-	holdups store.HoldupReader
-	check   func(ctx context.Context, use store.Use) error
-	// next returns the log attribute with the command that an operator runs next, if the store knows it.
-	next func(arguments ...string) []any
-}
-
-func rolesOf(st store.Outbox) roles {
-	r := roles{
-		holdups: onePerKey{st},
-		check:   func(context.Context, store.Use) error { return nil },
-		next:    func(...string) []any { return nil },
+// useRoles sets what follows from the store's roles.
+func (r *Relay) useRoles(st *roles.Store) {
+	r.roles, r.holdups = st, st.HoldupReader
+	if r.holdups == nil {
+		r.holdups = onePerKey{r.store}
 	}
-	r.operator, _ = st.(store.Operator)
-	r.expiring, _ = st.(store.Expiring)
-	r.idling, _ = st.(store.Idling)
-	r.listening, _ = st.(store.Listening)
-	if charging, is := st.(metered.Store); is {
-		r.metered = charging.Metered()
+	if st.Metered != nil {
+		r.metered = st.Metered.Metered()
 	}
-	if reader, is := st.(store.HoldupReader); is {
-		r.holdups = reader
-	}
-	if checking, is := st.(store.Checking); is {
-		r.check = checking.Check
-	}
-	if advising, is := st.(store.Advising); is {
-		r.next = func(arguments ...string) []any { return []any{"next", advising.Command(arguments...)} }
-	}
-	return r
 }
 
 // onePerKey stands in for [store.HoldupReader] with Parked, which returns one message per key.

@@ -70,14 +70,14 @@ type session struct {
 // runSession holds leases and publishes until ctx ends or something fails.
 func (r *Relay) runSession(ctx context.Context, id store.RelayID, rung <-chan struct{}, to *broker, by *curfew) (err error) {
 	s := &session{
-		Relay: r, broker: to, began: time.Now(), id: id, store: bounded{Outbox: r.store, holdups: r.roles.holdups, limit: r.config.LeaseFor}, rung: rung,
+		Relay: r, broker: to, began: time.Now(), id: id, store: bounded{Outbox: r.store, holdups: r.holdups, limit: r.config.LeaseFor}, rung: rung,
 		failed: make(chan error, 1), asked: make(chan struct{}, 1), due: make(chan struct{}, 1), woken: make(chan struct{}, 1),
 		buckets: make(map[int]*worker), idle: make(map[int]store.Cursor), opening: make(map[int]bool),
 	}
 	if s.opened = sync.NewCond(&s.turn); by.inCall {
 		s.call = by
 	}
-	if by.inCall && r.roles.metered == nil { // its workers would open a connection each, in every instance
+	if by.inCall && r.metered == nil { // its workers would open a connection each, in every instance
 		s.store.turn = make(chan struct{}, 1)
 	}
 	// Workers outlive ctx by the shutdown grace.

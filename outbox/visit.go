@@ -55,7 +55,7 @@ func (r *Relay) visit(ctx context.Context, by *curfew, thorough bool) error {
 func (v *visitor) step(ctx context.Context, thorough bool) (err error) {
 	if !v.surveyed {
 		err = v.survey(ctx, thorough)
-	} else if v.awaited, err = v.roles.metered.Unpublished(ctx, v.awaited, &v.ends); v.awaited|v.offered == 0 {
+	} else if v.awaited, err = v.metered.Unpublished(ctx, v.awaited, &v.ends); v.awaited|v.offered == 0 {
 		return err
 	}
 	if err == nil {
@@ -72,10 +72,10 @@ func (v *visitor) survey(ctx context.Context, thorough bool) error {
 	const movedAtOnce = 100
 	end, _ := ctx.Deadline()
 	until := time.Now().Add(time.Until(end) / 3)
-	found, err := v.roles.metered.Survey(ctx, thorough)
+	found, err := v.metered.Survey(ctx, thorough)
 	for more := true; more && found.Due && err == nil; more = time.Now().Before(until) {
 		if _, err = v.store.MoveDue(ctx, movedAtOnce); err == nil {
-			found, err = v.roles.metered.Survey(ctx, false)
+			found, err = v.metered.Survey(ctx, false)
 		}
 	}
 	if err == nil {
@@ -87,10 +87,10 @@ func (v *visitor) survey(ctx context.Context, thorough bool) error {
 // borrow is one session, under an ID of its own.
 func (v *visitor) borrow(ctx context.Context, wanted metered.Buckets) error {
 	s := &session{
-		Relay: v.Relay, broker: v.to, began: time.Now(), store: bounded{Outbox: v.store, holdups: v.roles.holdups, limit: v.config.LeaseFor}, buckets: make(map[int]*worker),
+		Relay: v.Relay, broker: v.to, began: time.Now(), store: bounded{Outbox: v.store, holdups: v.holdups, limit: v.config.LeaseFor}, buckets: make(map[int]*worker),
 	}
 	_, _ = rand.Read(s.id[:]) // never fails
-	lease, due, err := v.roles.metered.Borrow(ctx, store.LeaseRequest{Relay: s.id, For: v.config.LeaseFor, Fresh: true}, wanted)
+	lease, due, err := v.metered.Borrow(ctx, store.LeaseRequest{Relay: s.id, For: v.config.LeaseFor, Fresh: true}, wanted)
 	if err == nil {
 		v.tried |= wanted
 		if v.offered = due &^ v.tried; len(lease.Buckets) == 0 {
@@ -142,7 +142,7 @@ func (v *visitor) publish(ctx context.Context, s *session, lease store.Lease) er
 			event.Kind, event.Err, failures[bucket] = EventFenced, err, nil
 		case err == nil && one.cursor.Between():
 			v.awaited &^= 1 << bucket
-			v.roles.metered.Emptied(1<<bucket, s.began)
+			v.metered.Emptied(1<<bucket, s.began)
 		}
 		s.tell(ctx, event)
 	}
@@ -153,7 +153,7 @@ func (v *visitor) publish(ctx context.Context, s *session, lease store.Lease) er
 func (s *session) keepBorrowed(ctx context.Context) {
 	for deadline.Sleep(ctx, s.config.LeaseFor/renewals) {
 		sent := time.Now()
-		lease, _, err := s.roles.metered.Borrow(ctx, store.LeaseRequest{Relay: s.id, For: s.config.LeaseFor}, metered.All)
+		lease, _, err := s.metered.Borrow(ctx, store.LeaseRequest{Relay: s.id, For: s.config.LeaseFor}, metered.All)
 		for i := 0; i < len(lease.Buckets) && err == nil; i++ {
 			s.buckets[lease.Buckets[i].Cursor.Bucket].keepUntil(sent.Add(s.config.LeaseFor))
 		}

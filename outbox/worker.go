@@ -128,7 +128,7 @@ const recentMark = 10 * time.Second
 // to grow old, but no message was published before it was stored.
 func (w *worker) quiet(ctx context.Context) (time.Duration, *store.Page, error) {
 	s, savedAgo := w.session, w.took.SavedAgo+time.Since(w.at)
-	if _, resumes := s.sink.(Resumer); !resumes || s.roles.metered == nil {
+	if _, resumes := s.sink.(Resumer); !resumes || s.metered == nil {
 		return 0, nil, nil
 	}
 	if w.parked.rests.Load() { // a borrowed bucket with nothing parked: its window has all that waits
@@ -150,7 +150,7 @@ func (w *worker) quiet(ctx context.Context) (time.Duration, *store.Page, error) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.store.limit)
 	defer cancel()
-	age, err := s.roles.metered.Waiting(ctx, w.bucket)
+	age, err := s.metered.Waiting(ctx, w.bucket)
 	return max(savedAgo-age, 0), nil, err
 }
 

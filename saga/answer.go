@@ -54,7 +54,7 @@ func (r *Runner) answer(ctx context.Context, msg *message.Message) error {
 	}
 	restored := r.restores.Known() // a read needs a second connection, so only the time around a restore pays for it
 	if restore.IsPassedOn(ctx) {
-		if restored, err = r.restores.Read(ctx, r.store); err != nil {
+		if restored, err = r.restores.Read(ctx, r.roles); err != nil {
 			return dedup.NotNow(err)
 		}
 	}

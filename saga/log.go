@@ -67,7 +67,7 @@ func (r *Runner) logParked(ctx context.Context, was, now store.Saga) {
 		return
 	}
 	facts := []any{"saga", now.Name, "instance", now.ID.String(), "status", now.Status, "step", now.Step}
-	facts = append(facts, r.roles.next("saga", "show", now.ID.String())...)
+	facts = append(facts, r.roles.Next("saga", "show", now.ID.String())...)
 	r.config.Logger.WarnContext(ctx, "saga is parked: an operator has to decide", facts...)
 }
 
@@ -78,7 +78,7 @@ func (r *Runner) logLeft(ctx context.Context, first store.Saga, all store.Consum
 	}
 	facts := []any{"saga", first.Name, "version", first.Definition, "known", r.known[first.Name].newest().version,
 		"waiting", all.Due, "since", all.DueAt}
-	facts = append(facts, r.roles.next("saga", "list", "--live", first.Name)...)
+	facts = append(facts, r.roles.Next("saga", "list", "--live", first.Name)...)
 	r.config.Logger.WarnContext(ctx, "sagas wait: no runner takes them, and this one does not know their version; start a process that has it", facts...)
 }
 

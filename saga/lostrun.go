@@ -49,15 +49,15 @@ type lostRun struct {
 
 // distrustedUntil returns the time up to which the saga's instances are distrusted, or zero.
 func (e *effort) distrustedUntil(ctx context.Context) (time.Time, error) {
-	if e.roles.distrusting == nil {
+	if e.roles.Distrusting == nil {
 		return time.Time{}, nil
 	}
 	return e.pasts[e.name].cutoff.Read(ctx, func(ctx context.Context) (time.Time, error) {
-		own, err := e.roles.distrusting.Distrusted(ctx, store.Consumer{Name: e.name, Retention: e.retention})
+		own, err := e.roles.Distrusting.Distrusted(ctx, store.Consumer{Name: e.name, Retention: e.retention})
 		if err != nil {
 			return own, err
 		}
-		state, err := e.restores.Read(ctx, e.store)
+		state, err := e.restores.Read(ctx, e.roles)
 		return restore.Later(own, state.Until), err
 	})
 }

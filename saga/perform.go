@@ -75,7 +75,7 @@ func (e *effort) refusal(ctx context.Context, err error, undo bool) outcome {
 	default:
 		reading, cancel := context.WithTimeout(ctx, saveTimeout)
 		defer cancel()
-		rules, unread := e.pasts[e.name].lenient.Rules(reading, e.store, e.name)
+		rules, unread := e.pasts[e.name].lenient.Rules(reading, e.roles, e.name)
 		if unread != nil {
 			return outcome{err: unread, delay: soon(unread)}
 		}

@@ -63,7 +63,7 @@ func (e *effort) hasLastingKeys(ctx context.Context) (bool, error) {
 	reading, cancel := context.WithTimeout(ctx, saveTimeout)
 	defer cancel()
 	past := e.pasts[e.name]
-	is, err := past.lenient.Read(reading, e.store, e.name)
+	is, err := past.lenient.Read(reading, e.roles, e.name)
 	if is && !e.lasting && !past.warned.Swap(true) {
 		e.config.Logger.WarnContext(ctx, "saga keeps the provider keys of an earlier release", "saga", e.name,
 			"risk", "an instance that starts again after a restore has new keys",
@@ -83,7 +83,7 @@ func messagesOf(found store.Saga) dedup.ClaimID {
 
 // passOn lets the messages of an instance's steps say how old it is, if a restore makes that matter.
 func (e *effort) passOn(ctx context.Context) context.Context {
-	state, _ := e.restores.Read(ctx, e.store) // without it, the relay dates them
+	state, _ := e.restores.Read(ctx, e.roles) // without it, the relay dates them
 	if at := restore.Origin(ctx); state.Open || state.Doubts(at) {
 		return restore.PassOn(ctx, at)
 	}
@@ -92,6 +92,6 @@ func (e *effort) passOn(ctx context.Context) context.Context {
 
 // awaitsReplay reports whether a timeout or a retry must wait. An answer may be behind the replay, and a retry may depend on it.
 func (e *effort) awaitsReplay(ctx context.Context) bool {
-	state, err := e.restores.Read(ctx, e.store)
+	state, err := e.restores.Read(ctx, e.roles)
 	return err != nil || state.Open && (e.found.Awaiting || state.Doubts(e.found.ChangedAt))
 }

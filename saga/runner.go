@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/handle"
 	"github.com/oncebox/oncebox/store"
 )
@@ -20,7 +21,7 @@ type Runner struct {
 	Operator
 	forService
 	store   Store
-	roles   roles
+	roles   *roles.Store
 	known   versions
 	config  RunnerConfig
 	voice   voice
@@ -48,15 +49,15 @@ func NewRunner(st Store, config RunnerConfig, sagas ...Runnable) (*Runner, error
 	if err != nil {
 		return nil, fmt.Errorf("new saga runner: %w", err)
 	}
-	can := rolesOf(st)
-	if config.Concurrency == 0 && can.maxUnits > 0 {
-		config.Concurrency = min(defaultConcurrency, can.maxUnits)
+	found := roles.Of(st)
+	if config.Concurrency == 0 && found.Limited != nil && found.Limited.MaxUnits() > 0 { // more workers would only wait for each other
+		config.Concurrency = min(defaultConcurrency, found.Limited.MaxUnits())
 	}
 	config = config.withDefaults()
 	if err := config.validate(known); err != nil {
 		return nil, fmt.Errorf("new saga runner: %w", err)
 	}
-	r := &Runner{store: st, roles: can, known: known, config: config, pasts: make(map[string]*past)}
+	r := &Runner{store: st, roles: found, known: known, config: config, pasts: make(map[string]*past)}
 	if r.sources, err = sourcesOf(known); err != nil {
 		return nil, fmt.Errorf("new saga runner: %w", err)
 	}
@@ -92,7 +93,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	takers.Go(func() error { return r.take(ctx, taken) })
 	takers.Go(func() error { return r.workAlone(ctx) })
 	takers.Go(func() error { return r.storeRules(ctx) })
-	takers.Go(func() error { _, _ = r.restores.Read(ctx, r.store); return nil }) // for answers; each step tries again
+	takers.Go(func() error { _, _ = r.restores.Read(ctx, r.roles); return nil }) // for answers; each step tries again
 	takers.Go(func() error { return r.lookForNewer(ctx) })
 	for range r.config.Concurrency {
 		workers.Go(func() error {

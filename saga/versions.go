@@ -95,7 +95,7 @@ const longDue = time.Minute
 // lookForNewer logs instances whose version is newer than this runner's and that no other runner takes, as after a
 // deployment was rolled back.
 func (r *Runner) lookForNewer(ctx context.Context) error {
-	if r.roles.watched == nil {
+	if r.roles.Watched == nil {
 		r.logUnwatched(ctx)
 		return nil
 	}
@@ -114,7 +114,7 @@ func (r *Runner) lookForNewer(ctx context.Context) error {
 
 // lookAfter reports whether another runner appears to be taking instances of a newer version. first is the next due.
 func (r *Runner) lookAfter(ctx context.Context, first store.Saga) bool {
-	view, err := r.roles.watched.Overview(ctx)
+	view, err := r.roles.Watched.Overview(ctx)
 	for _, one := range view.Consumers {
 		if err == nil && one.Name == first.Name && one.Due > 0 && view.Now.Sub(one.DueAt) > longDue {
 			r.logLeft(ctx, first, one)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/destination"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -21,7 +22,7 @@ func TestRelay_SendsWhereTheServicesDo(t *testing.T) {
 	require.NoError(t, channel.QueueBind(queue.Name, "", b.db.Schema, false, nil))
 	b.send(b.db.Schema, 0, "1")
 	relay := func(status int, ofServices destination.Broker) string {
-		last, err := destination.Read(t.Context(), b.Store)
+		last, err := destination.Read(t.Context(), roles.Of(b.Store))
 		require.NoError(t, err)
 		require.NoError(t, last.Replace(t.Context(), ofServices, time.Now()))
 		_, errOut := b.do(status, "relay", "--amqp", url, "--why", "ours is down")
@@ -37,7 +38,7 @@ func TestRelay_SendsWhereTheServicesDo(t *testing.T) {
 
 func TestRelay_SaysThatItCannotPublishToSQS(t *testing.T) {
 	b := setup(t)
-	last, err := destination.Read(t.Context(), b.Store)
+	last, err := destination.Read(t.Context(), roles.Of(b.Store))
 	require.NoError(t, err)
 	require.NoError(t, last.Replace(t.Context(), destination.Broker{Kind: destination.SQS}, time.Now()))
 	_, errOut := b.do(cli.StatusFailed, "relay", "--why", "ours is down")
@@ -55,7 +56,7 @@ func TestOutboxReset_ASplitSaysWhatBecomesOfDelayedMessages(t *testing.T) {
 
 func TestRelay_DoubtsAnAddressThatTheServicesDoNotUse(t *testing.T) {
 	b := setup(t)
-	last, err := destination.Read(t.Context(), b.Store)
+	last, err := destination.Read(t.Context(), roles.Of(b.Store))
 	require.NoError(t, err)
 	require.NoError(t, last.Replace(t.Context(), destination.Broker{Kind: destination.NATS, Hosts: "127.0.0.1:1,127.0.0.1:2"}, time.Now()))
 	relay := func(status int, more ...string) string {

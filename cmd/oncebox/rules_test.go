@@ -22,6 +22,7 @@ import (
 	"github.com/oncebox/oncebox/console"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -109,7 +110,7 @@ func (b *bed) causesInConsumers() []cause {
 			require.NoError(b.t, b.Quarantine(b.t.Context(), store.DeadLetter{Consumer: answering, Class: dedup.ClassPermanent, Reason: reason}))
 		}, nil},
 		{triage.GoneBack, func() {
-			_, err := whole.Notice(b.t.Context(), b.Store, time.Now(), func(time.Time) string { return "its broker is ahead" })
+			_, err := whole.Notice(b.t.Context(), roles.Of(b.Store), time.Now(), func(time.Time) string { return "its broker is ahead" })
 			require.NoError(b.t, err)
 		}, func() { b.do(0, "restore", "end", "--why", "nothing is lost") }},
 		{triage.OpenRestore, func() { require.NoError(b.t, whole.Declare(b.t.Context(), b.Store, time.Now(), true)) }, func() {

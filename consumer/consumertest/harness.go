@@ -18,7 +18,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/internal/wrapper"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -39,6 +39,7 @@ type Store interface {
 type Harness struct {
 	t        testing.TB
 	store    Store
+	roles    *roles.Store
 	config   consumer.Config
 	recovery *consumer.Recovery // nil on the transactional path
 	provider *Provider          // nil for none
@@ -61,20 +62,24 @@ func New[H Handler](t testing.TB, st Store, config consumer.Config, handler H) *
 
 func newTransactional(t testing.TB, st Store, config consumer.Config, handler message.HandlerFunc) *Harness {
 	t.Helper()
-	h := &Harness{t: t, store: st, config: forTests(config), handler: handler}
+	h := &Harness{t: t, store: st, roles: roles.Of(st), config: forTests(config), handler: handler}
 	h.start = func(config consumer.Config, life *process) (message.HandlerMiddleware, error) {
-		view := inbox{st, wrapper.Around(st), life}
-		var seen store.Inbox = view
-		if versioned, has := st.(store.Versioned); has {
-			seen = versionedInbox{view, versioned}
-		}
-		c, err := consumer.New(seen, config)
+		view := inbox{Store: st, of: life}
+		view.Carrier = h.rolesThrough(view)
+		c, err := consumer.New(view, config)
 		if err != nil {
 			return nil, err
 		}
 		return c.Middleware, nil
 	}
 	return h.checked()
+}
+
+// rolesThrough returns the roles of a process's view of the store, and the one that Config.Version needs.
+func (h *Harness) rolesThrough(view store.Inbox) roles.Carrier {
+	seen := h.roles.Narrow(view)
+	seen.Versioned = h.roles.Versioned
+	return roles.Carry(seen)
 }
 
 // ownName returns a name for a consumer that no other harness has.

@@ -11,7 +11,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
-	"github.com/oncebox/oncebox/internal/wrapper"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -33,16 +33,13 @@ func NewLeased[H Handler](t testing.TB, st LeasedStore, config consumer.LeasedCo
 
 func newLeased(t testing.TB, st LeasedStore, config consumer.LeasedConfig, to *Provider, handler message.HandlerFunc, join func(*consumer.Leased)) *Harness {
 	t.Helper()
-	h := &Harness{t: t, store: st, config: forTests(config.Config), recovery: &config.Recovery, provider: to, handler: handler}
+	h := &Harness{t: t, store: st, roles: roles.Of(st), config: forTests(config.Config), recovery: &config.Recovery, provider: to, handler: handler}
 	h.start = func(changed consumer.Config, life *process) (message.HandlerMiddleware, error) {
 		config := config
 		config.Config = changed
-		view := records{st, wrapper.Around(st), life}
-		var seen consumer.LeasedStore = view
-		if versioned, has := st.(store.Versioned); has {
-			seen = versionedRecords{view, versioned}
-		}
-		l, err := consumer.NewLeased(seen, config)
+		view := records{LeasedStore: st, of: life}
+		view.Carrier = h.rolesThrough(view)
+		l, err := consumer.NewLeased(view, config)
 		if err != nil {
 			return nil, err
 		}
@@ -55,14 +52,8 @@ func newLeased(t testing.TB, st LeasedStore, config consumer.LeasedConfig, to *P
 // records is a leased process's view of the store. A dead process can't reach the store.
 type records struct {
 	LeasedStore
-	wrapper.Own
+	roles.Carrier
 	of *process
-}
-
-// versionedRecords passes on the role that Config.Version needs.
-type versionedRecords struct {
-	records
-	store.Versioned
 }
 
 // ownership is the lease that a process has had last.

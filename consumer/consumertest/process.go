@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/wrapper"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -107,14 +107,8 @@ func (p *process) meet(ctx context.Context) {
 // that it hides.
 type inbox struct {
 	Store
-	wrapper.Own
+	roles.Carrier
 	of *process
-}
-
-// versionedInbox passes on the role that Config.Version needs.
-type versionedInbox struct {
-	inbox
-	store.Versioned
 }
 
 // Begin opens a unit of work; see [store.Inbox].

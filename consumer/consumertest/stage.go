@@ -14,8 +14,8 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/rehearsal"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/address"
-	"github.com/oncebox/oncebox/internal/wrapper"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -259,7 +259,12 @@ func (s *stage) step(crash bool) {
 		}, nil
 	})
 	must(s.t, err)
-	runner, err := s.home.NewRunner(oneStep{s.store, wrapper.Around(s.store), s.instance, crash, stop})
+	view := oneStep{Store: s.store, of: s.instance, crash: crash, stop: stop}
+	all := roles.Of(s.store)
+	seen := all.Narrow(view)
+	seen.Watched, seen.Distrusting = all.Watched, nil
+	view.Carrier = roles.Carry(seen)
+	runner, err := s.home.NewRunner(view)
 	must(s.t, err)
 	if must(s.t, runner.Run(ctx)); errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		s.t.Fatalf("The instance stands still. It %s", s.story())
@@ -269,7 +274,7 @@ func (s *stage) step(crash bool) {
 // oneStep is the store of a runner that stops when it has worked on an instance once.
 type oneStep struct {
 	saga.Store
-	wrapper.Own
+	roles.Carrier
 	of    store.Saga
 	crash bool
 	stop  func()

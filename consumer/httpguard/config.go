@@ -17,8 +17,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/logs"
-	"github.com/oncebox/oncebox/internal/wrapper"
-	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/internal/roles"
 )
 
 // Defaults of [Config].
@@ -150,8 +149,7 @@ func (c Config) withDefaults(st consumer.LeasedStore) Config {
 	c.KeyReusedStatus = cmp.Or(c.KeyReusedStatus, http.StatusUnprocessableEntity)
 	c.HandlerTimeout = cmp.Or(c.HandlerTimeout, consumer.DefaultHandlerTimeout)
 	lease := cmp.Or(c.Lease, consumer.DefaultLease)
-	behind, _ := wrapper.Behind(st)
-	if bounded, is := behind.(store.Bounded); is {
+	if bounded := roles.Of(st).Bounded; bounded != nil {
 		lease += bounded.Bounds().Skew
 	}
 	c.BusyHold = cmp.Or(c.BusyHold, max(c.HandlerTimeout, lease)+time.Second)

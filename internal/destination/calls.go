@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -20,9 +21,9 @@ type calls struct {
 }
 
 // LastCall returns the store's time of the last scheduled call, or zero. A store that lacks the role, its table or the rights has none.
-func LastCall(ctx context.Context, st any) (time.Time, error) {
-	keeper, can := st.(store.Contracts)
-	if !can {
+func LastCall(ctx context.Context, st *roles.Store) (time.Time, error) {
+	keeper := st.Contracts
+	if keeper == nil {
 		return time.Time{}, nil
 	}
 	found, _, err := readCalls(ctx, keeper)
@@ -41,14 +42,14 @@ func readCalls(ctx context.Context, from store.Contracts) (found calls, revision
 }
 
 // NoteCall records a scheduled call that has published the outbox.
-func NoteCall(ctx context.Context, st store.Base) error {
-	keeper, can := st.(store.Contracts)
-	if !can {
+func NoteCall(ctx context.Context, st *roles.Store) error {
+	keeper := st.Contracts
+	if keeper == nil {
 		return nil
 	}
 	found, revision, err := readCalls(ctx, keeper)
 	if err == nil {
-		found.Last, err = st.Now(ctx)
+		found.Last, err = st.Clock.Now(ctx)
 	}
 	if err == nil {
 		terms, _ := json.Marshal(found) // a time of this era always encodes

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -108,9 +109,9 @@ type Record struct {
 }
 
 // Read returns the record of a store. One that lacks the role, its table or the rights has none, and saves none.
-func Read(ctx context.Context, st any) (found Record, err error) {
-	keeper, can := st.(store.Contracts)
-	if !can {
+func Read(ctx context.Context, st *roles.Store) (found Record, err error) {
+	keeper := st.Contracts
+	if keeper == nil {
 		return found, nil
 	}
 	all, err := keeper.Contracts(ctx)

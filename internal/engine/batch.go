@@ -293,12 +293,12 @@ func (c *Transactional) ExplainSingles(ctx context.Context, why, advice string) 
 // Room returns the size limit of the next batch, or 0 if batches are unsupported.
 func (c *Transactional) Room() int {
 	switch {
-	case c.roles.batches == nil:
+	case c.batches == nil:
 		return 0
 	case c.sharing.resting.lasts():
 		return 1
 	}
-	return c.sharing.size.limit(c.roles.batches.MaxBatch())
+	return c.sharing.size.limit(c.batches.MaxBatch())
 }
 
 // rest suspends batches.

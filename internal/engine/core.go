@@ -15,7 +15,9 @@ import (
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/internal/repeats"
+	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/store"
 )
@@ -80,7 +82,7 @@ type Core struct {
 	groupTypes sync.Map // the names of the types that a cqrs group has had
 
 	store    store.Inbox
-	roles    roles
+	roles    *roles.Store
 	config   Config
 	service  Service
 	identity store.Consumer
@@ -88,6 +90,16 @@ type Core struct {
 	ownerBound bool
 	// leased means that its claims are records.
 	leased bool
+
+	// batches is nil if messages go one by one.
+	batches store.Batches
+	// storedCutoff returns the time up to which a missing claim proves nothing, and is nil if the store keeps none. The policy
+	// NewGeneration accepts swept claims, but not distrusted ones.
+	storedCutoff func(ctx context.Context, consumer store.Consumer) (time.Time, error)
+	// distrustCache has the answer of [store.Distrusting], for intents without a timestamp.
+	distrustCache restore.Cutoff
+	// noTransactions is set from the start if the store says so, and behind a user's wrapper from the first refusal.
+	noTransactions atomic.Bool
 
 	pause   *pause
 	outage  outage
@@ -108,9 +120,8 @@ type Core struct {
 }
 
 func newCore(st store.Inbox, config Config) *Core {
-	return &Core{
+	c := &Core{
 		store:    st,
-		roles:    rolesOf(st, config),
 		config:   config,
 		identity: store.Consumer{Name: config.Name, Retention: config.Retention, Shadow: config.Mode == dedup.Observe},
 		pause:    newPause(),
@@ -119,6 +130,8 @@ func newCore(st store.Inbox, config Config) *Core {
 		beginDeadline:   deadline.New(config.HandlerTimeout+config.Wait, errBeginTimeout),
 		handlerDeadline: deadline.New(config.HandlerTimeout, errHandlerTimeout),
 	}
+	c.useRoles(roles.Of(st))
+	return c
 }
 
 // Service is what a service says about a consumer that it has built. It is zero for a consumer that the program has wired.

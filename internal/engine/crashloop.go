@@ -60,7 +60,7 @@ func (d *delivery) unlockSuspect() {
 
 // watches reports whether the consumer marks any runs.
 func (c *Core) watches() bool {
-	return c.roles.runs != nil && !c.identity.Shadow && time.Now().UnixNano() >= c.unwatched.Load()
+	return c.roles.Marking != nil && !c.identity.Shadow && time.Now().UnixNano() >= c.unwatched.Load()
 }
 
 // mayHaveKilled reports whether a message must be marked. Inside the handler of another consumer, that one marks it.
@@ -85,7 +85,7 @@ func (c *Core) recordRunStart(ctx context.Context, alone bool, all ...*delivery)
 	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
 	if err = c.endRuns(bounded, nil); err == nil {
-		deaths, err = c.roles.runs.BeginRuns(bounded, c.identity, claims, alone)
+		deaths, err = c.roles.Marking.BeginRuns(bounded, c.identity, claims, alone)
 		if errors.Is(err, store.ErrUnavailable) { // only its answer may be lost
 			c.leftovers.add(claims)
 		}
@@ -121,7 +121,7 @@ func (c *Core) recordRunEnd(ctx context.Context, all ...*delivery) {
 // endRuns removes the marks of claims, and the leftovers.
 func (c *Core) endRuns(ctx context.Context, claims []dedup.ClaimID) (err error) {
 	if claims = append(claims, c.leftovers.take()...); len(claims) > 0 {
-		if err = c.roles.runs.EndRuns(ctx, claims); errors.Is(err, store.ErrUnavailable) {
+		if err = c.roles.Marking.EndRuns(ctx, claims); errors.Is(err, store.ErrUnavailable) {
 			c.leftovers.add(claims)
 		}
 	}

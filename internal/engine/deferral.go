@@ -51,7 +51,7 @@ type Deferral struct {
 func (c *Core) NewDeferral(ctx context.Context, config DeferralConfig) *Deferral {
 	d := &Deferral{of: c, config: config}
 	d.retrier = retrier.New(retrier.Config{
-		Store: c.roles.deferring, Of: store.Retrier{Consumer: c.identity, Topic: config.Topic},
+		Store: c.roles, Of: store.Retrier{Consumer: c.identity, Topic: config.Topic},
 		Concurrency: config.Concurrency, Limit: config.Limit, PollEvery: config.PollEvery,
 		// A delivery that takes longer may meet its own redelivery, which finds the claim in flight.
 		Lease: c.config.HandlerTimeout + DefaultBusyHold,
@@ -298,7 +298,7 @@ var errDeferLimit = errors.New("the consumer has reached its limit of deferred m
 // putAside stores a message that has come from the broker.
 func (c *Core) putAside(ctx context.Context, d *delivery, message store.Deferred, delay time.Duration) error {
 	if d.deferral.retrier.Full() {
-		facts := append([]any{"limit", d.deferral.config.Limit}, c.roles.next("stuck")...)
+		facts := append([]any{"limit", d.deferral.config.Limit}, c.roles.Next("stuck")...)
 		c.LogFault(ctx, slog.LevelWarn, "too many messages are deferred: further ones stay with the broker, and may hold others up", facts...)
 		return errDeferLimit
 	}

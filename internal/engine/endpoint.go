@@ -50,14 +50,14 @@ type EndpointConfig struct {
 // transactional, and its Lookup knows of running requests. If the store lacks the role [store.Answering], the error wraps
 // [errors.ErrUnsupported].
 func NewEndpoint(l *Leased, config EndpointConfig) (*Endpoint, error) {
-	answering, ok := l.store.(store.Answering)
-	if !ok {
+	answering := l.roles.Answering
+	if answering == nil {
 		return nil, errNoAnswering
 	}
 	l.endpoint = &Endpoint{Leased: l, answering: answering, waits: config, storeDeadline: deadline.New(config.StoreTimeout, nil)}
 	l.reports.settings.Path, l.reports.settings.Lease, l.reports.settings.Recovery = "transactional", 0, ""
 	l.Core.config.Isolation = config.Isolation
-	return l.endpoint, errors.Join(CheckHandlerTimeout(l.store, l.config.HandlerTimeout), CheckIsolation(l.store, config.Isolation))
+	return l.endpoint, errors.Join(CheckHandlerTimeout(l.roles, l.config.HandlerTimeout), CheckIsolation(l.roles, config.Isolation))
 }
 
 // Request is a call of an [Endpoint]. With the zero Key, Run gets a transaction and nothing is recorded. Its Tracking is then nil unless
@@ -150,7 +150,7 @@ func (n *Endpoint) serve(ctx context.Context, x *exchange) error {
 
 // warnOfNoLimit is for a pool as sql.Open makes it. Clients choose how many requests run at once.
 func (n *Endpoint) warnOfNoLimit(ctx context.Context) {
-	if n.roles.onSQL && n.roles.limited != nil && n.roles.limited.MaxUnits() == 0 {
+	if n.roles.OnSQL != nil && n.roles.Limited != nil && n.roles.Limited.MaxUnits() == 0 {
 		n.config.Logger.WarnContext(ctx, "the pool has no limit, so a burst of requests can take all connections of the database",
 			"consumer", n.config.Name, "next", "call SetMaxOpenConns")
 	}

@@ -55,7 +55,7 @@ func (l *Leased) forgotten(ctx context.Context, d *delivery) (bool, error) {
 	if !l.hasCutoff(d) {
 		return false, nil
 	}
-	until, err := l.roles.cutoff(ctx, l.identity)
+	until, err := l.storedCutoff(ctx, l.identity)
 	return err == nil && l.before(d.stamp, until), err
 }
 
@@ -72,7 +72,7 @@ func (l *Leased) forgottenBefore(ctx context.Context, o *owned) (bool, error) {
 }
 
 // hasCutoff reports whether the store has a cutoff with which the delivery can be compared.
-func (c *Core) hasCutoff(d *delivery) bool { return c.roles.cutoff != nil && !d.stamp.IsZero() }
+func (c *Core) hasCutoff(d *delivery) bool { return c.storedCutoff != nil && !d.stamp.IsZero() }
 
 // reading is the cutoff as a transactional consumer has last read it.
 type reading struct {
@@ -111,7 +111,7 @@ func (c *Core) maybeForgotten(d *delivery) bool {
 // readCutoff queries the cutoff for a delivery, and keeps the reading.
 func (c *Core) readCutoff(ctx context.Context, d *delivery) (time.Time, error) {
 	asked := time.Now()
-	until, err := c.roles.cutoff(ctx, c.identity)
+	until, err := c.storedCutoff(ctx, c.identity)
 	if err == nil {
 		c.horizon.Store(&reading{until, asked, d.stamp})
 	}
@@ -120,10 +120,10 @@ func (c *Core) readCutoff(ctx context.Context, d *delivery) (time.Time, error) {
 
 // MayHaveForgotten reports whether a claim that was taken at or after since may have been swept.
 func (c *Core) MayHaveForgotten(ctx context.Context, since time.Time) (bool, error) {
-	if c.roles.forgetting == nil {
+	if c.roles.Forgetting == nil {
 		return false, nil
 	}
-	until, err := c.roles.forgetting.Forgotten(ctx, c.identity)
+	until, err := c.roles.Forgetting.Forgotten(ctx, c.identity)
 	if err != nil {
 		return false, fmt.Errorf("consumer %s: %w", c.config.Name, err)
 	}

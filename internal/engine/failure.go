@@ -263,7 +263,7 @@ func (c *Core) blame(handlerCtx context.Context, d *delivery, err, undone error)
 // blocksOwnConnection reports whether a message keeps meeting a "bad connection" on a database/sql transaction that
 // then rolls back well. That is all that pgx's driver says about a statement while rows are open.
 func (c *Core) blocksOwnConnection(d *delivery, err error) bool {
-	return c.roles.onSQL && errors.Is(err, driver.ErrBadConn) && c.doubtful.Add(d.claim.ID, 1) > spareRuns
+	return c.roles.OnSQL != nil && errors.Is(err, driver.ErrBadConn) && c.doubtful.Add(d.claim.ID, 1) > spareRuns
 }
 
 // classedError carries a class that can't be derived from the error alone.

@@ -8,11 +8,11 @@ import (
 	"log/slog"
 
 	"github.com/oncebox/oncebox/internal/conflict"
-	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/internal/roles"
 )
 
 // CheckIsolation refuses a level that the store's transactions would not have.
-func CheckIsolation(st store.Inbox, level sql.IsolationLevel) error {
+func CheckIsolation(st *roles.Store, level sql.IsolationLevel) error {
 	switch level {
 	case sql.LevelDefault, sql.LevelReadCommitted:
 		return nil
@@ -20,7 +20,7 @@ func CheckIsolation(st store.Inbox, level sql.IsolationLevel) error {
 	default:
 		return fmt.Errorf("Isolation: %v is none of sql.LevelReadCommitted, LevelRepeatableRead and LevelSerializable", level)
 	}
-	if level > BoundsOf(st).Isolation {
+	if level > st.Bounds().Isolation {
 		return fmt.Errorf("Isolation: the store does not promise %v (store.Bounded): %w; write what must not change, or use Postgres", level, errors.ErrUnsupported)
 	}
 	return nil

@@ -172,7 +172,7 @@ func Settle(ctx context.Context, write func(ctx context.Context) error) error {
 	if s.closed {
 		return ErrSettled
 	}
-	if s.of.roles.noTransactions.Load() {
+	if s.of.noTransactions.Load() {
 		s.refused = s.of.refuseWrites(ctx)
 		return s.refused
 	}

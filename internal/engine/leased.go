@@ -35,7 +35,7 @@ type Leased struct {
 func NewLeased(st LeasedStore, config LeasedConfig) *Leased {
 	l := &Leased{store: st, config: config, Core: newCore(st, config.Config)}
 	l.ownerBound, l.leased = config.OwnerBound, true
-	l.reports.lease(config, st)
+	l.reports.lease(config, l.roles)
 	l.warnOfMissingRoles()
 	return l
 }

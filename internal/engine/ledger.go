@@ -73,7 +73,7 @@ func (c calls) checkProvider(ctx context.Context, call provider.Call) error {
 
 // Waives exempts a consumer that has run under an earlier release from a later rule; see [operations.Waiver].
 func (c calls) Waives(ctx context.Context, rule operations.Rule) (bool, error) {
-	rules, err := c.of.lenient.Rules(ctx, c.of.store, c.of.config.Name)
+	rules, err := c.of.lenient.Rules(ctx, c.of.roles, c.of.config.Name)
 	is := err == nil && (rules == contract.Lenient || rules != contract.Strict && rule.IsStrict())
 	switch {
 	case !is, rule == operations.SameToken && c.lease.LockVersion == 1:
@@ -95,7 +95,7 @@ func (c calls) Waives(ctx context.Context, rule operations.Rule) (bool, error) {
 
 // isLenient reports whether the consumer keeps the rules of release a31056e4 for its calls.
 func (l *Leased) isLenient(ctx context.Context) (bool, error) {
-	return l.lenient.Read(ctx, l.store, l.config.Name)
+	return l.lenient.Read(ctx, l.roles, l.config.Name)
 }
 
 // Close records the outcome of a call; see [provider.Ledger].

@@ -72,7 +72,7 @@ func (c *Transactional) wasSent(ctx context.Context, of *rebuild.Lineage, d *del
 	for _, name := range of.Earlier {
 		claim.Consumer.Name = name
 		claim.ID, _ = dedup.NewClaimID(name, d.key) // both have made claims before
-		held, forgotten, err := c.roles.lifecycle.PeekClaim(ctx, claim)
+		held, forgotten, err := c.roles.Lifecycle.PeekClaim(ctx, claim)
 		if err != nil || held != nil && held.Record.Status == dedup.Completed {
 			return true, err
 		}

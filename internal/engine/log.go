@@ -75,7 +75,7 @@ func (c *Core) logEnd(ctx context.Context, d *delivery, text string, event Event
 		facts = append(facts, "claim", d.claim.ID.String())
 	}
 	facts = append(facts, about...)
-	facts = append(facts, c.roles.next(next...)...)
+	facts = append(facts, c.roles.Next(next...)...)
 	c.config.Logger.WarnContext(ctx, text, facts...)
 }
 
@@ -102,7 +102,7 @@ func (c *Core) named(ctx context.Context, err error) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookTimeout)
 	defer cancel()
-	if named := c.roles.checker.Check(ctx, store.UseService); errors.Is(named, store.ErrNoRights) {
+	if named := c.roles.Check(ctx, store.UseService); errors.Is(named, store.ErrNoRights) {
 		return named
 	}
 	return err
@@ -140,7 +140,7 @@ func (c *Core) advise(ctx context.Context, err error) error {
 	if err == nil || !errors.Is(cause, errHandlerTimeout) && !errors.Is(cause, errBeginTimeout) {
 		return err
 	}
-	switch all := c.roles.advising.AllInUse(); {
+	switch all := c.roles.AllInUse(); {
 	case all == 1:
 		return fmt.Errorf("%w: the only connection is in use: does the handler use the pool instead of its claim's transaction?", err)
 	case all > 1:
@@ -161,7 +161,7 @@ const (
 
 // CheckSetup starts the setup checks in the background, once. The entrance calls it when a router starts.
 func (c *Core) CheckSetup() {
-	if c.roles.watched != nil {
+	if c.roles.Watched != nil {
 		c.started.Do(func() { go c.lookForTables() })
 	}
 }
@@ -172,7 +172,7 @@ func (c *Core) CheckSetup() {
 func (c *Core) lookForTables() {
 	ctx, cancel := context.WithTimeout(context.Background(), lookTimeout)
 	defer cancel()
-	switch err := c.roles.checkSetup(ctx); {
+	switch err := c.checkStore(ctx); {
 	case err == nil, errors.Is(err, store.ErrUnavailable):
 		return
 	case !errors.Is(err, store.ErrNoTables):
@@ -184,7 +184,7 @@ func (c *Core) lookForTables() {
 	if !deadline.Sleep(ctx, tablesMayCome) {
 		return
 	}
-	if err := c.roles.checkSetup(ctx); errors.Is(err, store.ErrNoTables) && c.voice.store.Failed() {
+	if err := c.checkStore(ctx); errors.Is(err, store.ErrNoTables) && c.voice.store.Failed() {
 		c.config.Logger.ErrorContext(ctx, "messages wait until the tables are there", "consumer", c.config.Name, "error", err)
 	}
 }

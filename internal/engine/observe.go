@@ -143,7 +143,7 @@ func (c *Core) observedUntil(ctx context.Context) time.Time {
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	reports, err := c.roles.finder.FindReports(ctx, c.config.Name, store.ReportsCurrent)
+	reports, err := c.roles.ReportFinder.FindReports(ctx, c.config.Name, store.ReportsCurrent)
 	for _, one := range reports {
 		if until := one.At.Add(2*reportEvery + ClockSkew); one.Consumer.Shadow && until.After(o.until) {
 			o.until = until
@@ -159,7 +159,7 @@ func (c *Core) observedUntil(ctx context.Context) time.Time {
 // shadowOf returns the shadow claim of a message that an observer may have handled.
 func (c *Core) shadowOf(ctx context.Context, d *delivery) (shadow store.Claim, may bool) {
 	switch {
-	case c.observers.none.Load(), c.identity.Shadow, c.roles.finder == nil, d.stamp.IsZero():
+	case c.observers.none.Load(), c.identity.Shadow, c.roles.ReportFinder == nil, d.stamp.IsZero():
 		return shadow, false
 	case !d.isCall() && d.message.isRedriven():
 		return shadow, false

@@ -328,7 +328,7 @@ func (l *Leased) Resolve(ctx context.Context, one store.Unresolved, ask Reconcil
 	if err != nil || parked.IsRestored(one.Reason) && found.verb != store.ResolveCompleted { // see distrustsFinding
 		return false, err
 	}
-	err = l.roles.resolver.Resolve(ctx, store.Resolution{
+	err = l.roles.Resolver.Resolve(ctx, store.Resolution{
 		ClaimID: one.ClaimID, Seen: one.Record.LockVersion, Generation: one.Record.Generation,
 		Verb: found.verb, Answer: l.kept(ctx, found.answer, one.ClaimID),
 		Retention: l.config.Retention, Who: who, Why: found.why,

@@ -101,10 +101,10 @@ const longSilence = 5 * time.Minute
 
 // fateOf tells by the store's clock.
 func (c *Core) fateOf(ctx context.Context, d *delivery, sent headers.Copy) (copyFate, error) {
-	if c.roles.watched == nil || sent.First.IsZero() {
+	if c.roles.Watched == nil || sent.First.IsZero() {
 		return taken, nil
 	}
-	all, err := c.roles.watched.Overview(ctx)
+	all, err := c.roles.Watched.Overview(ctx)
 	stateOf := func(name string) (store.ConsumerState, bool) {
 		for _, one := range all.Consumers {
 			if one.Name == name && !one.Shadow {
@@ -151,7 +151,7 @@ func (c *Core) isUnclaimed(ctx context.Context, d *delivery) (bool, error) {
 	if err := c.identifyWatched(ctx, d); err != nil {
 		return !errors.Is(err, ErrUnwanted), nil
 	}
-	if records, ok := c.store.(store.Records); ok && c.leased {
+	if records := c.roles.Records; records != nil && c.leased {
 		held, err := records.Find(ctx, d.claim.ID, "")
 		return held == nil && err == nil, err
 	}
@@ -193,14 +193,14 @@ func (c *Core) staysRemoved(ctx context.Context, d *delivery, letter store.DeadL
 
 // wasErased reports whether a letter has the mark of an erasure. If that can't be known, the letter is stored.
 func (c *Core) wasErased(ctx context.Context, d *delivery, letter store.DeadLetter) bool {
-	if c.roles.drops == nil {
+	if c.roles.Drops == nil {
 		return false
 	}
 	var failed dedup.ClaimID // a later failure or an unknown outcome needs its letter
 	if d.verdict == dedup.FailedBefore && letter.Class == dedup.ClassPermanent {
 		failed = letter.ClaimID
 	}
-	at, err := c.roles.drops.Dropped(ctx, erased.Mark(letter.ID(), failed, letter.Class))
+	at, err := c.roles.Drops.Dropped(ctx, erased.Mark(letter.ID(), failed, letter.Class))
 	return err == nil && !at.IsZero()
 }
 
@@ -216,10 +216,10 @@ func (c *Core) wasDropped(ctx context.Context, d *delivery, letter store.DeadLet
 	} else if d.origin != nil && d.origin.Place != (feedback.Place{}) {
 		sent = d.origin.Stamp
 	}
-	if sent.Unix() <= 0 || c.roles.drops == nil {
+	if sent.Unix() <= 0 || c.roles.Drops == nil {
 		return false
 	}
-	dropped, err := c.roles.drops.Dropped(ctx, letter.ID())
+	dropped, err := c.roles.Drops.Dropped(ctx, letter.ID())
 	return err == nil && dropped.After(sent) && dropped.After(d.stamp)
 }
 

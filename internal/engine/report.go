@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/horizon"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
 )
@@ -82,11 +83,11 @@ func (r *reports) braking() bool {
 }
 
 // lease adds what only a leased consumer has.
-func (r *reports) lease(config LeasedConfig, of store.Inbox) {
+func (r *reports) lease(config LeasedConfig, of *roles.Store) {
 	r.settings.Path, r.settings.Lease, r.settings.NoHeartbeat = "leased", config.Lease, config.NoHeartbeat
 	r.settings.Recovery = string(config.Recovery.Path)
 	r.settings.Answers, r.settings.Sealed = config.Answers.Policy, seal.Encrypts(config.Answers.Encryption)
-	if st, tells := of.(store.Encrypting); tells && st.Encrypts() {
+	if st := of.Encrypting; st != nil && st.Encrypts() {
 		r.settings.Sealed = true
 	}
 }
@@ -95,7 +96,7 @@ func (r *reports) lease(config LeasedConfig, of store.Inbox) {
 // A service knows a deployment only by its reports, so neither a failed one nor the first waits for another delivery.
 func (c *Core) report(ctx context.Context, d *delivery) {
 	r := c.reports
-	if c.roles.watched == nil || d.due() != nil { // a retry says nothing about the broker's backlog
+	if c.roles.Watched == nil || d.due() != nil { // a retry says nothing about the broker's backlog
 		return
 	}
 	now, due := d.began.Sub(r.since).Truncate(time.Microsecond), r.next.Load()
@@ -172,7 +173,7 @@ func (c *Core) sendReport(ctx context.Context, settings store.Settings, asOf, ti
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if err := c.roles.watched.ReportConsumer(ctx, report); err != nil {
+	if err := c.roles.Watched.ReportConsumer(ctx, report); err != nil {
 		lower(&r.oldest, oldest)
 		raise(&r.slowest, slowest)
 		return err

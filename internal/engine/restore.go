@@ -78,11 +78,11 @@ func (c *Core) causedAt(ctx context.Context, d *delivery, state whole.State) tim
 }
 
 // readRestores lets withOrigin know the last restore. If that fails, the delivery's messages have no origin, and the relay dates them.
-func (c *Core) readRestores(ctx context.Context) { _, _ = c.restores.Held(ctx, c.store) }
+func (c *Core) readRestores(ctx context.Context) { _, _ = c.restores.Held(ctx, c.roles) }
 
 // awaitsReplay reports whether a retry is from the backup, and may depend on what is still to be replayed. Later ones are part of the replay.
 func (c *Core) awaitsReplay(due store.Due) bool {
-	state, _ := c.restores.Held(context.Background(), c.store) // in an outage the delivery fails too
+	state, _ := c.restores.Held(context.Background(), c.roles) // in an outage the delivery fails too
 	return state.Open && state.Doubts(due.At)
 }
 
@@ -125,19 +125,19 @@ func (l *Leased) withLastingKey(ctx context.Context, e *leasedDelivery) (context
 
 // mayHaveRun reports whether the intent of a lease may have had runs that the store has swept or lost.
 func (l *Leased) mayHaveRun(ctx context.Context, e *leasedDelivery, o *owned) (bool, error) {
-	state, err := l.restores.Read(ctx, l.store)
+	state, err := l.restores.Read(ctx, l.roles)
 	if err != nil {
 		return false, err
 	}
 	old := state.Doubts(l.causedAt(ctx, e.delivery, state))
 	forgotten, err := l.forgottenBefore(ctx, o)
-	if err != nil || l.roles.distrusting == nil || !forgotten && !old && l.hasCutoff(e.delivery) {
+	if err != nil || l.roles.Distrusting == nil || !forgotten && !old && l.hasCutoff(e.delivery) {
 		return forgotten, err
 	}
-	read := func(ctx context.Context) (time.Time, error) { return l.roles.distrusting.Distrusted(ctx, l.identity) }
+	read := func(ctx context.Context) (time.Time, error) { return l.roles.Distrusting.Distrusted(ctx, l.identity) }
 	until := o.lease.Cutoffs.Distrusted
 	if !forgotten {
-		until, err = l.roles.distrusted.Read(ctx, read)
+		until, err = l.distrustCache.Read(ctx, read)
 	} else if !o.lease.Cutoffs.Read {
 		until, err = read(ctx)
 	}

@@ -6,116 +6,35 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/wrapper"
 	"github.com/oncebox/oncebox/store"
 )
 
-// roles is what a store can do beyond what a constructor demands. It is found out once.
-type roles struct {
-	// These carry a promise, and are nil if they are missing; see warnOfMissingRoles.
-	forgetting store.Forgetting
-	watched    store.Watched
-	limited    store.Limited
-	appender   store.Appender
-	resolver   store.Resolver
-	// cutoff returns the time up to which a missing claim proves nothing. The policy NewGeneration accepts that of
-	// swept claims, but not of distrusted ones.
-	cutoff func(ctx context.Context, consumer store.Consumer) (time.Time, error)
-	// distrusting is nil if it is missing. distrusted caches its answer for intents without a timestamp.
-	distrusting store.Distrusting
-	distrusted  *restore.Cutoff
-	// noTransactions is set from the start if the store says so, and behind a wrapper from its first refusal.
-	noTransactions *atomic.Bool
-
-	// These are nil if they are missing. Defer refuses a store without the first.
-	deferring store.Deferring
-	runs      store.Marking
-	drops     store.Drops
-	finder    store.ReportFinder
-	lifecycle store.Lifecycle
-
-	// batches is nil if messages go one by one.
-	batches store.Batches
-
-	// These give hints, and are never nil.
-	advising store.Advising
-	checker  checker
-	// onSQL means that handlers get a transaction of database/sql.
-	onSQL bool
+// useRoles sets what follows from the store's roles. The defaults of the configuration must be filled in.
+func (c *Core) useRoles(st *roles.Store) {
+	c.roles = st
+	c.noTransactions.Store(st.NoTransactions)
+	if c.config.Mode != dedup.Observe { // a batch takes no shadow claims
+		c.batches = st.Batches
+	}
+	switch acceptsSwept := c.config.Expired == dedup.NewGeneration; {
+	case acceptsSwept && st.Distrusting != nil && !st.Narrowed:
+		c.storedCutoff = st.Distrusting.Distrusted
+	case !acceptsSwept && st.Forgetting != nil:
+		c.storedCutoff = st.Forgetting.Forgotten
+	}
 }
 
-// checker is the part of [store.Checking] that the engine uses.
-type checker interface {
-	Check(ctx context.Context, use store.Use) error
-}
-
-// noHints stands in for the hints that a store lacks.
-type noHints struct{}
-
-func (noHints) Check(context.Context, store.Use) error { return nil }
-func (noHints) AllInUse() int                          { return 0 }
-func (noHints) Command(...string) string               { return "" }
-
-// roleOr returns of as a Role, or the stand-in if it is none.
-func roleOr[Role any](of any, standIn Role) Role {
-	if role, ok := of.(Role); ok {
-		return role
+// checkStore returns what the store lacks for a service. The store must have the role [store.Watched].
+func (c *Core) checkStore(ctx context.Context) error {
+	if c.roles.Checker != nil {
+		return c.roles.Check(ctx, store.UseService)
 	}
-	return standIn
-}
-
-// rolesOf expects the defaults of config to be filled in.
-func rolesOf(st store.Inbox, config Config) roles {
-	r := roles{
-		forgetting: roleOr[store.Forgetting](st, nil),
-		watched:    roleOr[store.Watched](st, nil),
-		limited:    roleOr[store.Limited](st, nil),
-		appender:   roleOr[store.Appender](st, nil),
-		resolver:   roleOr[store.Resolver](st, nil),
-		deferring:  roleOr[store.Deferring](st, nil),
-		runs:       roleOr[store.Marking](st, nil),
-		drops:      roleOr[store.Drops](st, nil),
-		finder:     roleOr[store.ReportFinder](st, nil),
-		advising:   roleOr[store.Advising](st, noHints{}),
-		checker:    roleOr[checker](st, noHints{}),
-	}
-	behind, _ := wrapper.Behind(st)
-	r.distrusting, r.distrusted = roleOr[store.Distrusting](behind, nil), new(restore.Cutoff)
-	r.lifecycle = roleOr[store.Lifecycle](behind, nil)
-	r.noTransactions = new(atomic.Bool)
-	r.noTransactions.Store(!hasTransactions(st))
-	_, r.onSQL = st.(store.OnSQL)
-	if config.Mode != dedup.Observe { // a batch takes no shadow claims
-		r.batches = roleOr[store.Batches](st, nil)
-	}
-	switch distrusting, can := st.(store.Distrusting); {
-	case config.Expired == dedup.NewGeneration && can:
-		r.cutoff = distrusting.Distrusted
-	case config.Expired != dedup.NewGeneration && r.forgetting != nil:
-		r.cutoff = r.forgetting.Forgotten
-	}
-	return r
-}
-
-// next returns the log attribute with the command that an operator runs next, if the store knows it.
-func (r *roles) next(arguments ...string) []any {
-	if command := r.advising.Command(arguments...); command != "" {
-		return []any{"next", command}
-	}
-	return nil
-}
-
-// checkSetup returns what the store lacks for a service. It needs the role watched.
-func (r *roles) checkSetup(ctx context.Context) error {
-	if _, lacks := r.checker.(noHints); !lacks {
-		return r.checker.Check(ctx, store.UseService)
-	}
-	_, err := r.watched.Reports(ctx, 1) // a table of the latest migration
+	_, err := c.roles.Watched.Reports(ctx, 1) // a table of the latest migration
 	return err
 }
 
@@ -125,25 +44,24 @@ const PassOnAdvice = "implement these roles. A wrapper must pass them on: embed 
 // warnOfMissingRoles logs which promises the store can't keep. A missing
 // store.Resolver is not among them: NewReconciliation refuses it.
 func (c *Core) warnOfMissingRoles() {
-	if _, own := wrapper.Behind(c.store); own {
+	if c.roles.Narrowed {
 		return
 	}
 	var missing, off []string
 	lacks := func(role, effect string) { missing, off = append(missing, role), append(off, effect) }
-	r := &c.roles
-	if r.forgetting == nil {
+	if c.roles.Forgetting == nil {
 		lacks("store.Forgetting", "a message whose claim was swept runs again")
 	}
-	if r.cutoff == nil && c.config.Expired == dedup.NewGeneration {
+	if c.storedCutoff == nil && c.config.Expired == dedup.NewGeneration {
 		lacks("store.Distrusting", "a message runs although an operator has distrusted its claim")
 	}
-	if r.watched == nil {
+	if c.roles.Watched == nil {
 		lacks("store.Watched", "the sweeper takes the consumer for down, and keeps its claims longer")
 	}
-	if r.limited == nil && !c.leased && (c.config.Concurrency > 0 || c.config.TimedKeys) {
+	if c.roles.Limited == nil && !c.leased && (c.config.Concurrency > 0 || c.config.TimedKeys) {
 		lacks("store.Limited", "Concurrency and Retention are not checked against the store's limits")
 	}
-	if r.appender == nil && !c.config.OnlyCalls && !r.noTransactions.Load() {
+	if c.roles.Appender == nil && !c.config.OnlyCalls && !c.noTransactions.Load() {
 		lacks("store.Appender", "a handler that returns messages fails")
 	}
 	if len(missing) > 0 {
@@ -197,16 +115,10 @@ const (
 	adviseNoTopic  = "a handler with a topic to publish to needs one: add it by AddConsumerHandler and publish in it, or use a store with transactions"
 )
 
-// hasTransactions is [store.HasTransactions] that sees through oncebox's own wrappers.
-func hasTransactions(st store.Inbox) bool {
-	behind, _ := wrapper.Behind(st)
-	return store.HasTransactions(roleOr(behind, st))
-}
-
 // CheckTransactions returns an error if st is known to have no transactions. A leased consumer needs them in observe mode.
-func CheckTransactions(st store.Inbox, leased bool) error {
+func CheckTransactions(st *roles.Store, leased bool) error {
 	switch {
-	case hasTransactions(st):
+	case !st.NoTransactions:
 		return nil
 	case leased:
 		return fmt.Errorf("%w; %s", errNoTransactions, adviseEnforce)
@@ -214,18 +126,9 @@ func CheckTransactions(st store.Inbox, leased bool) error {
 	return fmt.Errorf("%w; %s", errNoTransactions, adviseLeased)
 }
 
-// BoundsOf returns the limits that a store states, also behind oncebox's own wrappers. They are zero if it states none.
-func BoundsOf(st store.Inbox) store.Bounds {
-	behind, _ := wrapper.Behind(st)
-	if bounded, ok := behind.(store.Bounded); ok {
-		return bounded.Bounds()
-	}
-	return store.Bounds{}
-}
-
 // CheckHandlerTimeout refuses a timeout that the store's transactions would not last.
-func CheckHandlerTimeout(st store.Inbox, timeout time.Duration) error {
-	if longest := BoundsOf(st).Handler; longest > 0 && timeout > longest {
+func CheckHandlerTimeout(st *roles.Store, timeout time.Duration) error {
+	if longest := st.Bounds().Handler; longest > 0 && timeout > longest {
 		return fmt.Errorf("HandlerTimeout: %v is longer than %v, the store's limit for a transaction; use NewLeased for slow work", timeout, longest)
 	}
 	return nil
@@ -242,7 +145,7 @@ func (c *Core) explainUnsupported(ctx context.Context, err error, advice string)
 	if !isUnsupported(err) {
 		return err
 	}
-	c.roles.noTransactions.Store(true)
+	c.noTransactions.Store(true)
 	if advice == adviseLeased && c.config.Front == "webhook" { // it has no leased form
 		advice = adviseWebhook
 	}
@@ -259,7 +162,7 @@ func (c *Core) refuseUncounted(ctx context.Context, advice string) error {
 // otherwise "". The message must then be refused before its handler has an effect.
 func (l *Leased) lacksTransactionFor(in Input) (advice string) {
 	switch {
-	case in.Message == nil, !l.roles.noTransactions.Load():
+	case in.Message == nil, !l.noTransactions.Load():
 		return ""
 	case l.identity.Shadow:
 		return adviseEnforce
@@ -289,7 +192,7 @@ func (l *Leased) settleRecord(ctx context.Context, lease store.RecordLease, endi
 	if called || !isUnsupported(err) {
 		return err
 	}
-	l.roles.noTransactions.Store(true)
+	l.noTransactions.Store(true)
 	return &classedError{dedup.ClassTransient, l.refuseWrites(ctx)}
 }
 

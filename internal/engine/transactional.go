@@ -241,7 +241,7 @@ func (c *Transactional) begin(ctx context.Context, all []*delivery) (store.Batch
 		}
 		return batchOfOne{unit, c, d}, []*store.Held{held}, err
 	}
-	if c.roles.batches == nil {
+	if c.batches == nil {
 		return nil, nil, errNoBatches
 	}
 	claims := make([]store.Claim, 0, len(all))
@@ -254,7 +254,7 @@ func (c *Transactional) begin(ctx context.Context, all []*delivery) (store.Batch
 		claims = append(claims, d.claim)
 	}
 	claims[0].GivesWay = true
-	return c.roles.batches.BeginBatch(ctx, claims)
+	return c.batches.BeginBatch(ctx, claims)
 }
 
 // batchOfOne is a unit of work with one claim.

@@ -35,9 +35,9 @@ func noteVersion(ending store.Ending) store.Ending {
 //
 // Invariant: it compares after the write. A later version that wrote the same rows first has committed by then.
 func (l *Leased) unlessStale(ctx context.Context, held store.HeldRecord, write func(context.Context) error) func(context.Context) error {
-	versions, has := l.store.(store.Versioned)
+	versions := l.roles.Versioned
 	noted := held.Answer.Digest
-	if write == nil || !has || len(noted) != 16+8 {
+	if write == nil || versions == nil || len(noted) != 16+8 {
 		return write
 	}
 	return func(inside context.Context) error {
@@ -57,8 +57,8 @@ func (l *Leased) unlessStale(ctx context.Context, held store.HeldRecord, write f
 // applyVersion records the version of a duplicate whose record an operator has completed. A store raises a version only
 // with a claim, so it commits an empty one.
 func (l *Leased) applyVersion(ctx context.Context, e *leasedDelivery, held *store.HeldRecord) error {
-	versions, has := l.store.(store.Versioned)
-	if !has || e.verdict != dedup.Replay || e.claim.Entity == [16]byte{} || held.Record.LockVersion == 1 || held.Turn.Stale {
+	versions := l.roles.Versioned
+	if versions == nil || e.verdict != dedup.Replay || e.claim.Entity == [16]byte{} || held.Record.LockVersion == 1 || held.Turn.Stale {
 		return nil
 	}
 	return l.ask(ctx, func(ctx context.Context) error {
@@ -88,9 +88,9 @@ const (
 func (c *Core) tellStale(ctx context.Context, claim store.Claim) {
 	facts := []any{"entity", dedup.ClaimID(claim.Entity).String(), "claim", claim.ID.String()}
 	c.LogFault(ctx, slog.LevelInfo, "message is stale, and is acked without running",
-		append(facts, c.roles.next("versions", "list", "--consumer", c.config.Name)...)...)
-	noting, has := c.store.(store.Staleness)
-	if failed := c.voice.unnoted.Load(); !has || failed != nil && time.Since(*failed) < notePause {
+		append(facts, c.roles.Next("versions", "list", "--consumer", c.config.Name)...)...)
+	noting := c.roles.Staleness
+	if failed := c.voice.unnoted.Load(); noting == nil || failed != nil && time.Since(*failed) < notePause {
 		return
 	}
 	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), noteTimeout)

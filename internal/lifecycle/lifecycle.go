@@ -14,7 +14,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/rebuild"
-	"github.com/oncebox/oncebox/internal/wrapper"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -92,16 +92,9 @@ func (s State) Spare(consumer string, until time.Time) {
 	}
 }
 
-// RoleOf returns a store's role, or nil.
-func RoleOf(st any) store.Lifecycle {
-	behind, _ := wrapper.Behind(st)
-	role, _ := behind.(store.Lifecycle)
-	return role
-}
-
 // Load reads the state. It is empty if the store does not show one, also for want of a table or a right.
-func Load(ctx context.Context, st any) (State, error) {
-	role := RoleOf(st)
+func Load(ctx context.Context, st *roles.Store) (State, error) {
+	role := st.Lifecycle
 	if role == nil {
 		return State{}, nil
 	}

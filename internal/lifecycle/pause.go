@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -65,8 +66,8 @@ func ContractOf(ctx context.Context, in store.Lifecycle, consumer string) (*cont
 }
 
 // Pause stops a consumer in all its processes, and records that in the audit trail. changed is false if it was paused already.
-func Pause(ctx context.Context, st any, order Order) (changed bool, err error) {
-	in := RoleOf(st)
+func Pause(ctx context.Context, st *roles.Store, order Order) (changed bool, err error) {
+	in := st.Lifecycle
 	if in == nil {
 		return false, ErrNoRole
 	}
@@ -87,8 +88,8 @@ func Pause(ctx context.Context, st any, order Order) (changed bool, err error) {
 
 // Resume ends a pause, and records that in the audit trail. changed is false if there was none. The consumer's claims are kept for as long
 // again as it was paused, and at least for an hour: messages without a timestamp don't show how far it is behind.
-func Resume(ctx context.Context, st any, order Order) (changed bool, err error) {
-	in := RoleOf(st)
+func Resume(ctx context.Context, st *roles.Store, order Order) (changed bool, err error) {
+	in := st.Lifecycle
 	if in == nil {
 		return false, ErrNoRole
 	}

@@ -3,9 +3,9 @@ package triage
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/oncebox/oncebox/internal/destination"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -14,18 +14,15 @@ import (
 type Lapse string
 
 // CountCalls counts a recent scheduled call of a function as a relay, if the outbox has no other.
-func CountCalls(ctx context.Context, st any, state *store.OutboxState) (Lapse, error) {
-	clock, has := st.(interface {
-		Now(ctx context.Context) (time.Time, error)
-	})
-	if state.Relays > 0 || len(state.Buckets) == 0 || !has {
+func CountCalls(ctx context.Context, st *roles.Store, state *store.OutboxState) (Lapse, error) {
+	if state.Relays > 0 || len(state.Buckets) == 0 || st.Clock == nil {
 		return "", nil
 	}
 	last, err := destination.LastCall(ctx, st)
 	if last.IsZero() || err != nil {
 		return "", err
 	}
-	now, err := clock.Now(ctx)
+	now, err := st.Clock.Now(ctx)
 	if ago := now.Sub(last); ago > Silent || err != nil {
 		return Lapse(fmt.Sprintf(" (the last scheduled call of a function was %s ago)", Age(ago))), err
 	}
@@ -34,7 +31,7 @@ func CountCalls(ctx context.Context, st any, state *store.OutboxState) (Lapse, e
 }
 
 // FindCalls is [CountCalls], once Outbox is set.
-func (f *Facts) FindCalls(ctx context.Context, st any) (err error) {
+func (f *Facts) FindCalls(ctx context.Context, st *roles.Store) (err error) {
 	f.lapse, err = CountCalls(ctx, st, &f.Outbox)
 	return err
 }

@@ -6,20 +6,21 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
 // DeferralsOf returns what the consumers of a store have deferred; nothing if it lacks the role [store.DeferralReader].
-func DeferralsOf(ctx context.Context, st any) ([]store.Deferrals, error) {
-	if reader, has := st.(store.DeferralReader); has {
+func DeferralsOf(ctx context.Context, st *roles.Store) ([]store.Deferrals, error) {
+	if reader := st.DeferralReader; reader != nil {
 		return reader.Deferrals(ctx)
 	}
 	return nil, nil
 }
 
 // DeferredOf returns the deferred messages of a claim; none if the store lacks the role [store.DeferralReader].
-func DeferredOf(ctx context.Context, st any, claim dedup.ClaimID) ([]store.DeferredState, error) {
-	if reader, has := st.(store.DeferralReader); has {
+func DeferredOf(ctx context.Context, st *roles.Store, claim dedup.ClaimID) ([]store.DeferredState, error) {
+	if reader := st.DeferralReader; reader != nil {
 		return reader.FindDeferred(ctx, claim)
 	}
 	return nil, nil

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -47,24 +48,25 @@ type Store interface {
 
 // Gather reads the facts, with the given set of reports, in a few short queries.
 func Gather(ctx context.Context, st Store, reports store.ReportSet) (f Facts, err error) {
+	found := roles.Of(st)
 	if f.Whole, err = st.Overview(ctx); err != nil {
 		return f, err
 	}
 	if f.Outbox, err = st.State(ctx); err != nil {
 		return f, err
 	}
-	if f.Deferrals, err = DeferralsOf(ctx, st); err != nil {
+	if f.Deferrals, err = DeferralsOf(ctx, found); err != nil {
 		return f, err
 	}
 	if f.Reports, err = ReportsOf(ctx, st, "", reports); err != nil {
 		return f, err
 	}
-	return f, f.Complete(ctx, st)
+	return f, f.Complete(ctx, found)
 }
 
 // Complete reads the other facts, once Whole, Outbox and Reports are set.
-func (f *Facts) Complete(ctx context.Context, st any) error {
-	for _, find := range []func(context.Context, any) error{
+func (f *Facts) Complete(ctx context.Context, st *roles.Store) error {
+	for _, find := range []func(context.Context, *roles.Store) error{
 		f.FindStale, f.FindStreams, f.FindSagaLetters, f.FindInterrupted, f.CountBlocked, f.FindRestore, f.FindCalls, f.FindPauses,
 	} {
 		if err := find(ctx, st); err != nil {
@@ -75,9 +77,9 @@ func (f *Facts) Complete(ctx context.Context, st any) error {
 }
 
 // CountBlocked sets Blocked and BlockedAt, once Whole and Outbox are set.
-func (f *Facts) CountBlocked(ctx context.Context, st any) (err error) {
+func (f *Facts) CountBlocked(ctx context.Context, st *roles.Store) (err error) {
 	f.Blocked = f.Outbox.Parked
-	if counter, has := st.(store.ParkedCounter); has && f.Blocked > 0 {
+	if counter := st.ParkedCounter; counter != nil && f.Blocked > 0 {
 		f.Blocked, f.BlockedAt, err = counter.CountParkedUntil(ctx, f.Whole.Now.Add(-BlockedMessages.Rule().After))
 	}
 	return err
@@ -88,7 +90,7 @@ const mostReports = 1000
 
 // ReportsOf is [store.ReportFinder].FindReports. On a store without that role it searches the newest page of reports.
 func ReportsOf(ctx context.Context, st store.Watched, consumer string, which store.ReportSet) ([]store.Reported, error) {
-	if finder, has := st.(store.ReportFinder); has {
+	if finder := roles.Of(st).ReportFinder; finder != nil {
 		return finder.FindReports(ctx, consumer, which)
 	}
 	page, err := st.Reports(ctx, mostReports)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -29,14 +30,14 @@ func OfJobs(now time.Time, reports []store.Reported) (needs []Need) {
 }
 
 // FindInterrupted sets Interrupted, once Whole and Reports are set.
-func (f *Facts) FindInterrupted(ctx context.Context, st any) error {
-	records, has := st.(store.RecordLister)
+func (f *Facts) FindInterrupted(ctx context.Context, st *roles.Store) error {
+	records := st.RecordLister
 	f.Interrupted = make(map[string]bool)
 	for _, one := range f.Whole.Consumers {
 		isJob := func(report store.Reported) bool {
 			return report.Consumer.Name == one.Name && report.Settings.Job != nil
 		}
-		if !has || one.Stuck+one.Unresolved == 0 || !slices.ContainsFunc(f.Reports, isJob) {
+		if records == nil || one.Stuck+one.Unresolved == 0 || !slices.ContainsFunc(f.Reports, isJob) {
 			continue
 		}
 		runs, err := records.ListRecords(ctx, store.RecordQuery{Consumer: one.Name, Which: store.ChooseUnresolved}, mostRuns)

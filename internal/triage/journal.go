@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/internal/roles"
 )
 
 // Journal logs a warning when a rule begins to hold for something, and a line when it ends. It is not safe for concurrent
@@ -28,9 +28,9 @@ type episode struct {
 }
 
 // NewJournal returns a journal about st, which it asks only for [store.Advising].
-func NewJournal(st any, logger *slog.Logger) *Journal {
+func NewJournal(st *roles.Store, logger *slog.Logger) *Journal {
 	j := &Journal{logger: logger, command: CommandOf, open: make(map[subject]*episode)}
-	if advising, has := st.(store.Advising); has {
+	if advising := st.Advising; advising != nil {
 		j.command = advising.Command
 	}
 	return j

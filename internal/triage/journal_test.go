@@ -8,13 +8,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 )
 
 func TestJournal_LogsOnlyBeginningsAndEnds(t *testing.T) {
 	t.Parallel()
 	var log strings.Builder
-	journal, now := triage.NewJournal(nil, slog.New(slog.NewTextHandler(&log, nil))), time.Now()
+	journal, now := triage.NewJournal(roles.Of(nil), slog.New(slog.NewTextHandler(&log, nil))), time.Now()
 	note := func(kinds ...triage.Kind) string {
 		var needs []triage.Need
 		for _, kind := range kinds {

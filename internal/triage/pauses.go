@@ -10,6 +10,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/lifecycle"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -67,14 +68,14 @@ func (p Pause) Outlook(now time.Time) string {
 type Pauses map[string]Pause
 
 // PausesOf takes one read, and another for each pause.
-func PausesOf(ctx context.Context, st any, whole store.Overview) (Pauses, error) {
+func PausesOf(ctx context.Context, st *roles.Store, whole store.Overview) (Pauses, error) {
 	state, err := lifecycle.Load(ctx, st)
 	if err != nil {
 		return nil, err
 	}
 	all := make(Pauses)
 	for name, since := range state.Paused {
-		signed, err := lifecycle.ContractOf(ctx, lifecycle.RoleOf(st), name)
+		signed, err := lifecycle.ContractOf(ctx, st.Lifecycle, name)
 		if err != nil {
 			return nil, err
 		}
@@ -111,13 +112,13 @@ func (all Pauses) Excuse(deferrals []store.Deferrals) []store.Deferrals {
 const mostOpen = 1000
 
 // FindPauses sets Pauses, once Whole is set.
-func (f *Facts) FindPauses(ctx context.Context, st any) (err error) {
+func (f *Facts) FindPauses(ctx context.Context, st *roles.Store) (err error) {
 	if f.Pauses, err = PausesOf(ctx, st, f.Whole); err != nil {
 		return err
 	}
-	lister, lists := st.(store.RecordLister)
+	lister := st.RecordLister
 	for name, one := range f.Pauses {
-		if !lists || !one.last.Leased {
+		if lister == nil || !one.last.Leased {
 			continue
 		}
 		if one.open, err = lister.ListRecords(ctx, store.RecordQuery{Consumer: name, Which: store.ChooseProcessing}, mostOpen); err != nil {

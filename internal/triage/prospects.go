@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
@@ -103,8 +104,6 @@ func ResultOf(now store.Standing) Result {
 }
 
 // Releases reports whether an operator releases the letters of st and sends their messages, since it can't redrive them.
-func Releases(st any) bool {
-	_, can := st.(store.Releasing)
-	_, sends := st.(store.Outbox)
-	return can && !sends
+func Releases(st *roles.Store) bool {
+	return st.Releasing != nil && st.Outbox == nil
 }

@@ -4,10 +4,11 @@ import (
 	"context"
 
 	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
 )
 
 // FindRestore sets Restore.
-func (f *Facts) FindRestore(ctx context.Context, st any) (err error) {
+func (f *Facts) FindRestore(ctx context.Context, st *roles.Store) (err error) {
 	if whole.CanHold(st) {
 		f.Restore, err = whole.Load(ctx, st)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/store"
 )
@@ -68,9 +69,9 @@ func IsMissedBySaga(one store.StoredLetter) bool {
 const firstLetters, mostLetters = 10, 1000
 
 // FindSagaLetters sets SagaLetters, once Whole is set. It finds nothing in a store that can't list letters.
-func (f *Facts) FindSagaLetters(ctx context.Context, st any) error {
-	lister, has := st.(Letters)
-	if !has {
+func (f *Facts) FindSagaLetters(ctx context.Context, st *roles.Store) error {
+	lister := st.LetterLister
+	if lister == nil || st.Forecasting == nil {
 		return nil
 	}
 	f.SagaLetters = make(map[string][]store.StoredLetter)
@@ -98,7 +99,7 @@ func (f *Facts) FindSagaLetters(ctx context.Context, st any) error {
 }
 
 // LateEffectsOf returns what the rule [LateEffects] finds.
-func LateEffectsOf(ctx context.Context, st any, whole store.Overview) (needs []Need, err error) {
+func LateEffectsOf(ctx context.Context, st *roles.Store, whole store.Overview) (needs []Need, err error) {
 	f := Facts{Whole: whole}
 	err = f.FindSagaLetters(ctx, st)
 	for _, one := range whole.Consumers {

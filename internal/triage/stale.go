@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -15,8 +16,8 @@ const (
 )
 
 // FindStale sets Stale, once Whole is set. It finds nothing in a store that lacks the role, its table or the rights on that.
-func (f *Facts) FindStale(ctx context.Context, st any) (err error) {
-	if role, has := st.(store.Staleness); has {
+func (f *Facts) FindStale(ctx context.Context, st *roles.Store) (err error) {
+	if role := st.Staleness; role != nil {
 		which := store.StaleQuery{Messages: staleInARow, Lasting: StaleEntities.Rule().After, Since: f.Whole.Now.Add(-day)}
 		f.Stale, err = role.StaleEntities(ctx, which, mostStale)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/store"
 )
@@ -57,7 +58,7 @@ func StoryOf(ctx context.Context, st Stories, claim dedup.ClaimID) (story Story,
 		story.Trail, err = st.Trail(ctx, store.TrailQuery{ClaimID: claim}, most)
 	}
 	if err == nil {
-		story.Deferred, err = DeferredOf(ctx, st, claim)
+		story.Deferred, err = DeferredOf(ctx, roles.Of(st), claim)
 	}
 	return story, err
 }

@@ -4,21 +4,22 @@ import (
 	"context"
 	"slices"
 
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
 // StreamWaitsOf returns the groups for which the clean-up of streams waits; none if the store lacks the role [store.Grouping].
-func StreamWaitsOf(ctx context.Context, st any) ([]store.StreamWait, error) {
-	if role, has := st.(store.Grouping); has {
+func StreamWaitsOf(ctx context.Context, st *roles.Store) ([]store.StreamWait, error) {
+	if role := st.Grouping; role != nil {
 		return role.StreamWaits(ctx)
 	}
 	return nil, nil
 }
 
 // FindStreams sets Streams and Waits, once Whole is set, and adds their sum to its tables.
-func (f *Facts) FindStreams(ctx context.Context, st any) (err error) {
-	role, has := st.(store.Streaming)
-	if !has {
+func (f *Facts) FindStreams(ctx context.Context, st *roles.Store) (err error) {
+	role := st.Streaming
+	if role == nil {
 		return nil
 	}
 	if f.Waits, err = StreamWaitsOf(ctx, st); err != nil {

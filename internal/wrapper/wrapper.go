@@ -4,22 +4,6 @@ package wrapper
 
 import "reflect"
 
-// Own marks a wrapper of oncebox's own that hides roles of a store on purpose. The wrapper embeds it.
-type Own struct{ store any }
-
-// Around returns the mark of a wrapper around store.
-func Around(store any) Own { return Own{store} }
-
-func (o Own) behind() any { return o.store }
-
-// Behind returns the store behind a wrapper that embeds [Own]. For any other value it returns that value, and false.
-func Behind(outer any) (store any, own bool) {
-	if marked, is := outer.(interface{ behind() any }); is {
-		return marked.behind(), true
-	}
-	return outer, false
-}
-
 // deepest bounds the search through wrappers, which may refer to each other.
 const deepest = 4
 

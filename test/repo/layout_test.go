@@ -32,10 +32,10 @@ func TestMain(m *testing.M) {
 // stands for all packages in it, unless a longer name is listed too.
 var floors = [][]string{
 	{"dedup", "migrations", "internal", "internal/msgtype/tags", "internal/engine/feedback", "internal/engine/greeting"},
-	{"store", "internal/contract/lenient", "internal/lifecycle", "internal/metered", "internal/restore/whole"},
+	{"store", "internal/contract/lenient", "internal/lifecycle", "internal/metered", "internal/roles", "internal/restore/whole"},
 	{"internal/engine"},
 	{"consumer", "outbox", "saga", "jobs", "shards", "internal/msgtype/decoded"},
-	{"broker", "console", "doctor", "health", "metrics", "internal/triage", "internal/repair", "internal/destination", "internal/ondemand", "internal/rehearsal", "internal/sagas/ending"},
+	{"broker", "console", "doctor", "health", "metrics", "internal/triage", "internal/repair", "internal/repair", "internal/destination", "internal/ondemand", "internal/rehearsal", "internal/sagas/ending"},
 	{"internal/msgtype", "internal/contract/deployment", "internal/sagas/receiver"},
 	{".", "consumer/consumertest", "consumer/sqs"},
 	{"cmd", "internal/testing"},
@@ -59,7 +59,7 @@ var importers = map[string][]string{
 	module + "/store/postgres/internal/sagas":   {"store/postgres/."},
 	module + "/store/postgres/internal/sweep":   {"store/postgres/."},
 	// Data flows from the consumer to the outbox; a saga knows its consumer by an interface.
-	module + "/consumer": {".", "broker", "consumer", "jobs", "console", "metrics", "cmd", "internal/msgtype/.", "internal/rehearsal", "internal/testing"},
+	module + "/consumer": {".", "broker", "consumer", "jobs", "console", "metrics", "cmd", "internal/msgtype/.", "internal/rehearsal", "internal/repair", "internal/testing"},
 	// The engine has one door, and these are its entrances.
 	module + "/internal/engine/.": {".", "consumer/.", "consumer/httpguard", "consumer/internal/flow", "jobs", "internal/msgtype", "internal/sagas/receiver"},
 
@@ -89,7 +89,7 @@ var importers = map[string][]string{
 	"go.opentelemetry.io/otel":                                 {".", "consumer", "outbox", "saga", "jobs", "metrics", "internal/engine/.", "internal/headers/carry"},
 	"go.yaml.in/yaml/v3":                                       {"cmd"},
 	"golang.org/x/sync":                                        {".", "consumer", "outbox", "saga", "internal/engine/."},
-	"golang.org/x/text":                                        {"dedup", "cmd"},
+	"golang.org/x/text":                                        {"dedup", "cmd", "internal/repair"},
 }
 
 // within reports whether the path is the folder, or lies in it. "folder/." is the folder alone.

@@ -9,8 +9,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// roles are those of package store that commands ask for. A role comes before any that embeds it.
-var roles = []reflect.Type{
+// namedRoles are those of package store that commands ask for. A role comes before any that embeds it.
+var namedRoles = []reflect.Type{
 	reflect.TypeFor[store.Auditing](),
 	reflect.TypeFor[store.ConsumerRetiring](),
 	reflect.TypeFor[store.Contracts](),
@@ -51,8 +51,8 @@ func lacking(st, wanted reflect.Type) string {
 			continue
 		}
 		name := "the method " + method.Name
-		if at := slices.IndexFunc(roles, func(role reflect.Type) bool { return hasMethod(role, method.Name) }); at >= 0 {
-			name = "the role " + roles[at].String()
+		if at := slices.IndexFunc(namedRoles, func(role reflect.Type) bool { return hasMethod(role, method.Name) }); at >= 0 {
+			name = "the role " + namedRoles[at].String()
 		}
 		names = append(names, name)
 	}

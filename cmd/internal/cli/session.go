@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store"
 )
@@ -44,9 +45,13 @@ type backendKey struct{}
 type Session struct {
 	Page
 	opened Opened
+	roles  *roles.Store
 	// Database is its name, when there are several.
 	Database string
 }
+
+// Roles returns what the store can do.
+func (s *Session) Roles() *roles.Store { return s.roles }
 
 // Schema returns the schema of the store's tables.
 func (s *Session) Schema() string { return s.opened.Schema }
@@ -84,7 +89,7 @@ func SchemaOf(command *cobra.Command) migrations.Options {
 func InSession[R any](command *cobra.Command, use func(s *Session, st R) error) error {
 	open := command.Context().Value(backendKey{}).(Backend)
 	return open(command, func(opened Opened) error {
-		s := &Session{Page: PageOf(command), opened: opened, Database: Chosen(command).Name}
+		s := &Session{Page: PageOf(command), opened: opened, roles: roles.Of(opened.Store), Database: Chosen(command).Name}
 		st, err := Role[R](s)
 		if err != nil {
 			return err

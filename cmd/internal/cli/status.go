@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+
+	"github.com/oncebox/oncebox/internal/roles"
 )
 
 // Exit statuses, besides 0 for success.
@@ -63,7 +65,7 @@ func statusOf(err error, began bool) int {
 
 // Withheld returns err without the addresses of st, if that has the method Withhold(text string) string.
 func Withheld(st any, err error) error {
-	if knows, is := st.(interface{ Withhold(text string) string }); is && err != nil {
+	if knows := roles.Of(st).Withholding; knows != nil && err != nil {
 		return reworded{knows.Withhold(err.Error()), err}
 	}
 	return err

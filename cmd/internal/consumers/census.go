@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/lifecycle"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -103,7 +104,7 @@ func (c *census) readContracts(ctx context.Context, st store.Watched) error {
 }
 
 func (c *census) readPauses(ctx context.Context, st store.Watched) error {
-	state, err := lifecycle.Load(ctx, st)
+	state, err := lifecycle.Load(ctx, roles.Of(st))
 	for name, since := range state.Paused {
 		c.of(name).pausedAt = since
 	}
@@ -132,7 +133,7 @@ func termsOf(report store.Settings) contract.Terms {
 }
 
 func (c *census) readDeferred(ctx context.Context, st store.Watched) error {
-	deferrals, err := triage.DeferralsOf(ctx, st)
+	deferrals, err := triage.DeferralsOf(ctx, roles.Of(st))
 	for _, one := range deferrals {
 		own := c.of(one.Consumer)
 		own.deferred, own.held = one.Messages, one.Held

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/lifecycle"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -51,7 +52,7 @@ func pause(ctx context.Context, s *cli.Session, st pausing, o cli.Order, args []
 	if err != nil {
 		return err
 	}
-	pauses, err := triage.PausesOf(ctx, st, whole)
+	pauses, err := triage.PausesOf(ctx, roles.Of(st), whole)
 	if err != nil {
 		return err
 	}
@@ -59,7 +60,7 @@ func pause(ctx context.Context, s *cli.Session, st pausing, o cli.Order, args []
 	if err != nil {
 		return err
 	}
-	changed, err := lifecycle.Pause(ctx, st, lifecycle.Order{Consumer: name, Who: o.Who, Why: o.Why, Now: whole.Now, Dry: o.Dry})
+	changed, err := lifecycle.Pause(ctx, roles.Of(st), lifecycle.Order{Consumer: name, Who: o.Who, Why: o.Why, Now: whole.Now, Dry: o.Dry})
 	if errors.Is(err, lifecycle.ErrNotInService) {
 		if other := refuseOther(ctx, s, st, name); other != nil {
 			return other
@@ -98,7 +99,7 @@ func resume(ctx context.Context, s *cli.Session, st pausing, o cli.Order, args [
 		return err
 	}
 	view := changeView{args[0], "is resumed"}
-	switch changed, err := lifecycle.Resume(ctx, st, lifecycle.Order{Consumer: view.Consumer, Who: o.Who, Why: o.Why, Now: whole.Now, Dry: o.Dry}); {
+	switch changed, err := lifecycle.Resume(ctx, roles.Of(st), lifecycle.Order{Consumer: view.Consumer, Who: o.Who, Why: o.Why, Now: whole.Now, Dry: o.Dry}); {
 	case err != nil:
 		return err
 	case !changed:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/lifecycle"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -272,7 +273,7 @@ func (r *retirement) change(ctx context.Context, st retiring, order store.Retire
 		err = r.dropLetters(ctx, st, order)
 	}
 	if err == nil && own != nil && !own.pausedAt.IsZero() {
-		_, err = lifecycle.Resume(ctx, st, lifecycle.Order{Consumer: own.name, Who: order.Who, Why: order.Why, Now: r.now})
+		_, err = lifecycle.Resume(ctx, roles.Of(st), lifecycle.Order{Consumer: own.name, Who: order.Who, Why: order.Why, Now: r.now})
 	}
 	if err != nil {
 		return fmt.Errorf("%w; run the command again to finish", err)

@@ -14,6 +14,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/contract/lenient"
 	"github.com/oncebox/oncebox/internal/destination"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/outbox/sink/kafka"
 	"github.com/oncebox/oncebox/store"
@@ -66,7 +67,7 @@ func Command() *cobra.Command {
 	command.Flags().BoolVar(&same, "same-broker", false, "accept an address that the services don't use, such as a tunnel to their broker")
 	command.Flags().DurationVar(&patience, "patience", time.Minute, "exit after this long without progress")
 	return cli.Changes(command, func(ctx context.Context, s *cli.Session, st Store, o cli.Order, _ []string) error {
-		last, err := destination.Read(ctx, st)
+		last, err := destination.Read(ctx, roles.Of(st))
 		if err != nil {
 			return err
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/console"
 	"github.com/oncebox/oncebox/internal/reach/loopback"
-	"github.com/oncebox/oncebox/internal/wrapper"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -82,22 +82,25 @@ func serveConsole(command *cobra.Command, s *cli.Session, st console.Roles, port
 	})
 }
 
-// named returns a store whose commands name its database. Only one with all roles is wrapped, since a wrapper hides the
-// others.
+// named returns a store whose commands name its database, when that is one of several.
 func named(st console.Roles, database string) console.Roles {
-	if whole, is := st.(console.Store); is && database != "" {
-		return namedStore{whole, wrapper.Around(st), database}
+	found := *roles.Of(st)
+	if database == "" || found.Advising == nil {
+		return st
 	}
-	return st
+	found.Advising = namedAdvice{found.Advising, database}
+	return struct {
+		console.Roles
+		roles.Carrier
+	}{st, roles.Carry(&found)}
 }
 
-// namedStore is a store whose commands name its database, when that is one of several.
-type namedStore struct {
-	console.Store
-	wrapper.Own
+// namedAdvice adds the database to each command.
+type namedAdvice struct {
+	store.Advising
 	database string
 }
 
-func (n namedStore) Command(arguments ...string) string {
-	return n.Store.Command(slices.Concat(arguments, []string{"--database", n.database})...)
+func (n namedAdvice) Command(arguments ...string) string {
+	return n.Advising.Command(slices.Concat(arguments, []string{"--database", n.database})...)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -101,7 +102,7 @@ func distrustWhole(ctx context.Context, s *cli.Session, order store.DistrustOrde
 		_, err = st.Contracts(ctx)
 	}
 	if err == nil && !dry {
-		if failed := moveDue(ctx, st); failed != nil {
+		if failed := moveDue(ctx, roles.Of(st)); failed != nil {
 			s.Note("delayed messages that are due are NOT covered (%v): apply the operator's grants, and repeat this", failed)
 		}
 		var now time.Time
@@ -141,7 +142,7 @@ func withOutsideEffects(ctx context.Context, s *cli.Session) (names []string, er
 		case one.Shadow:
 		case is || !known:
 			names = append(names, one.Name)
-		case one.Sagas+one.Parked > 0 || hasSagaRules(ctx, st, one.Name):
+		case one.Sagas+one.Parked > 0 || hasSagaRules(ctx, roles.Of(st), one.Name):
 			names = append(names, one.Name)
 			s.Note("%s is a saga and a transactional consumer: its replayed messages become dead letters, to be redriven", one.Name)
 		default:
@@ -175,11 +176,10 @@ func leasedByName(ctx context.Context, st store.Watched) (map[string]bool, error
 }
 
 // hasSagaRules reports whether the first version of a saga may have run under this name.
-func hasSagaRules(ctx context.Context, st any, name string) bool {
-	sagas, has := st.(store.Sagas)
-	if !has {
+func hasSagaRules(ctx context.Context, st *roles.Store, name string) bool {
+	if st.Sagas == nil {
 		return false
 	}
-	_, err := sagas.SagaRules(ctx, name, 1)
+	_, err := st.Sagas.SagaRules(ctx, name, 1)
 	return !errors.Is(err, store.ErrNoSagaRules)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -34,7 +35,7 @@ func outboxStatusCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if _, err := triage.CountCalls(ctx, st, &state); err != nil {
+		if _, err := triage.CountCalls(ctx, roles.Of(st), &state); err != nil {
 			return err
 		}
 		view, rows := cli.ViewOfOutbox(state), cli.Table{{"BUCKET", "RELAY", "EPOCH", "SAVED", "OLDEST"}}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -66,7 +67,7 @@ func relayAlive(ctx context.Context, s *cli.Session, st store.Operator, needed f
 	state, err := st.State(ctx)
 	var lapse triage.Lapse
 	if err == nil {
-		lapse, err = triage.CountCalls(ctx, st, &state)
+		lapse, err = triage.CountCalls(ctx, roles.Of(st), &state)
 	}
 	if err != nil || state.Relays > 0 {
 		return err

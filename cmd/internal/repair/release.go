@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/cmd/internal/relay"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -88,7 +89,7 @@ func releaseAndSend(ctx context.Context, st releaseStore, order store.RedriveOrd
 
 // runAgain returns the subcommand of `oncebox dead` that lets a letter's intent run again on the session's store.
 func runAgain(s *cli.Session) string {
-	if st, _ := cli.Role[store.Base](s); triage.Releases(st) { // every store has that role
+	if triage.Releases(roles.Of(s.Roles())) {
 		return "release"
 	}
 	return "redrive"

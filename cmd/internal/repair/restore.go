@@ -10,6 +10,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -44,7 +45,7 @@ func beginRestoreCommand() *cobra.Command {
 		if err != nil || o.Dry {
 			return printRestore(s, "a restore would begin", err)
 		}
-		if err := resetCopiedOutbox(ctx, s, st, o); err != nil {
+		if err := resetCopiedOutbox(ctx, s, s.Roles(), o); err != nil {
 			return err
 		}
 		now, err := st.Now(ctx)
@@ -65,15 +66,12 @@ func beginRestoreCommand() *cobra.Command {
 const leasePatience = time.Minute
 
 // resetCopiedOutbox resets an outbox that relays would refuse.
-func resetCopiedOutbox(ctx context.Context, s *cli.Session, st any, o cli.Order) error {
-	outbox, can := st.(interface {
-		store.Operator
-		Restored(ctx context.Context) (bool, error)
-	})
-	if !can {
+func resetCopiedOutbox(ctx context.Context, s *cli.Session, st *roles.Store, o cli.Order) error {
+	outbox := st.Operator
+	if outbox == nil || st.Restorable == nil {
 		return nil
 	}
-	if copied, err := outbox.Restored(ctx); err != nil || !copied {
+	if copied, err := st.Restorable.Restored(ctx); err != nil || !copied {
 		return err
 	}
 	for end := time.Now().Add(leasePatience); time.Now().Before(end); {
@@ -163,7 +161,7 @@ func endRestoreCommand() *cobra.Command {
 }
 
 func endRestore(ctx context.Context, st restoringStore) error {
-	if err := moveDue(ctx, st); err != nil {
+	if err := moveDue(ctx, roles.Of(st)); err != nil {
 		return err
 	}
 	now, err := st.Now(ctx)
@@ -177,9 +175,9 @@ func endRestore(ctx context.Context, st restoringStore) error {
 const movedAtOnce = 1000
 
 // moveDue puts the delayed messages that are due into the outbox. A relay takes them for old only if they are there in time.
-func moveDue(ctx context.Context, st any) error {
-	outbox, has := st.(store.Outbox)
-	for more := has && whole.CanHold(st); more; {
+func moveDue(ctx context.Context, st *roles.Store) error {
+	outbox := st.Outbox
+	for more := outbox != nil && whole.CanHold(st); more; {
 		moved, err := outbox.MoveDue(ctx, movedAtOnce)
 		if err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -36,7 +37,7 @@ func restoredSagas(ctx context.Context, s *cli.Session) (ids []dedup.ClaimID, re
 	if err != nil {
 		return nil, nil, err
 	}
-	if state, err := whole.Load(ctx, st); err != nil {
+	if state, err := whole.Load(ctx, roles.Of(st)); err != nil {
 		return nil, nil, err
 	} else if state.Open {
 		return nil, nil, errors.New("answers may still be replayed: run `oncebox restore end` first")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
@@ -184,13 +185,13 @@ func sweepStatusCommand() *cobra.Command {
 		if facts.Whole, err = st.Overview(ctx); err != nil {
 			return err
 		}
-		if facts.Deferrals, err = triage.DeferralsOf(ctx, st); err != nil && !errors.Is(err, store.ErrNoRights) { // as for a sweeper's role
+		if facts.Deferrals, err = triage.DeferralsOf(ctx, roles.Of(st)); err != nil && !errors.Is(err, store.ErrNoRights) { // as for a sweeper's role
 			return err
 		}
-		if facts.Waits, err = triage.StreamWaitsOf(ctx, st); err != nil {
+		if facts.Waits, err = triage.StreamWaitsOf(ctx, roles.Of(st)); err != nil {
 			return err
 		}
-		if facts.Pauses, err = triage.PausesOf(ctx, st, facts.Whole); err != nil {
+		if facts.Pauses, err = triage.PausesOf(ctx, roles.Of(st), facts.Whole); err != nil {
 			return err
 		}
 		views, rows := []partView{}, cli.Table{{"PART", "SWEPT", "AGO", "FORGOTTEN EVER", "HOLDS"}}

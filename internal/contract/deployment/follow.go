@@ -7,6 +7,7 @@ import (
 	"log/slog"
 
 	"github.com/oncebox/oncebox/internal/lifecycle"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/store"
 )
@@ -15,7 +16,7 @@ import (
 
 // Follow passes each change on to the consumers, until ctx ends.
 func (r *Deployment) Follow(ctx context.Context) {
-	for r.follows && lifecycle.AwaitChange(ctx, lifecycle.RoleOf(r.Store), r.obeyed) {
+	for r.follows && lifecycle.AwaitChange(ctx, roles.Of(r.Store).Lifecycle, r.obeyed) {
 		r.FollowOnce(ctx)
 	}
 }
@@ -34,7 +35,7 @@ func (r *Deployment) FollowOnce(ctx context.Context) {
 func (r *Deployment) followOn(ctx context.Context, st Store) error {
 	reading, cancel := context.WithTimeout(ctx, lifecycle.ObeyedWithin)
 	defer cancel()
-	state, err := lifecycle.Read(reading, lifecycle.RoleOf(st))
+	state, err := lifecycle.Read(reading, roles.Of(st).Lifecycle)
 	if err == nil {
 		r.obey(ctx, state)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/rebuild"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/store"
 )
@@ -66,7 +67,7 @@ func (r *Deployment) Begin(ctx context.Context, connection any) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout+lifecycle.ObeyedWithin)
 	defer cancel()
 	all, now, err := r.settleOutsets(ctx, connection)
-	role := lifecycle.RoleOf(r.Store)
+	role := roles.Of(r.Store).Lifecycle
 	if err != nil || role == nil || all.unkept != nil {
 		return err
 	}

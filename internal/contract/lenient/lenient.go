@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/wrapper"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -26,14 +26,14 @@ type Fact struct {
 }
 
 // Read reports whether the consumer or saga of that name is lenient; see [Fact.Rules].
-func (f *Fact) Read(ctx context.Context, st any, name string) (bool, error) {
+func (f *Fact) Read(ctx context.Context, st *roles.Store, name string) (bool, error) {
 	rules, err := f.Rules(ctx, st, name)
 	return rules == contract.Lenient, err
 }
 
 // Rules returns those under which the consumer or saga of that name began. Its own tables must exist. Without a contract of its own,
 // it is strict only if there are contracts, and all are. The first answer stays.
-func (f *Fact) Rules(ctx context.Context, st any, name string) (contract.Reading, error) {
+func (f *Fact) Rules(ctx context.Context, st *roles.Store, name string) (contract.Reading, error) {
 	if f.known.Load() == nil {
 		rules, err := read(ctx, st, name)
 		if err != nil {
@@ -44,10 +44,9 @@ func (f *Fact) Rules(ctx context.Context, st any, name string) (contract.Reading
 	return *f.known.Load(), nil
 }
 
-func read(ctx context.Context, st any, name string) (contract.Reading, error) {
-	behind, _ := wrapper.Behind(st)
-	keeper, can := behind.(store.Contracts)
-	if !can {
+func read(ctx context.Context, st *roles.Store, name string) (contract.Reading, error) {
+	keeper := st.Contracts
+	if keeper == nil {
 		return contract.Guessing, nil
 	}
 	all, err := keeper.Contracts(ctx)

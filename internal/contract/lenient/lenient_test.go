@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/contract/lenient"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 )
@@ -27,7 +28,7 @@ func TestFact_GoesByItsOwnContractOrElseByTheOthers(t *testing.T) {
 		for consumer, terms := range c.contracts {
 			require.NoError(t, st.SaveContract(t.Context(), store.Contract{Consumer: consumer, Revision: 1, Terms: []byte(terms)}))
 		}
-		is, err := new(lenient.Fact).Read(t.Context(), st, "own")
+		is, err := new(lenient.Fact).Read(t.Context(), roles.Of(st), "own")
 		require.NoError(t, err)
 		require.Equal(t, c.is, is, name)
 	}
@@ -38,7 +39,7 @@ func TestFact_OutlastsTheContractThatItWentBy(t *testing.T) {
 	st := memory.New()
 	for i, terms := range []string{lenient.Terms, `{}`} {
 		require.NoError(t, st.SaveContract(t.Context(), store.Contract{Consumer: "other", Revision: int64(i + 1), Terms: []byte(terms)}))
-		is, err := new(lenient.Fact).Read(t.Context(), st, "own")
+		is, err := new(lenient.Fact).Read(t.Context(), roles.Of(st), "own")
 		require.NoError(t, err)
 		require.True(t, is)
 	}
@@ -54,9 +55,9 @@ func (u unreadable) Contracts(context.Context) ([]store.Contract, error) { retur
 func TestFact_IsNotGuessedInAnOutage(t *testing.T) {
 	t.Parallel()
 	var fact lenient.Fact
-	_, err := fact.Read(t.Context(), unreadable{err: store.ErrUnavailable}, "own")
+	_, err := fact.Read(t.Context(), roles.Of(unreadable{err: store.ErrUnavailable}), "own")
 	require.ErrorIs(t, err, store.ErrUnavailable)
-	is, err := fact.Read(t.Context(), unreadable{err: store.ErrNoTables}, "own")
+	is, err := fact.Read(t.Context(), roles.Of(unreadable{err: store.ErrNoTables}), "own")
 	require.NoError(t, err)
 	require.True(t, is, "the schema is not migrated")
 }

@@ -10,12 +10,13 @@ import (
 
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
 // Config is what a [Retrier] needs. All fields but Gate are required.
 type Config struct {
-	Store store.Deferring
+	Store *roles.Store
 	Of    store.Retrier
 	// Concurrency is how many messages may be in flight. Limit is how many the consumer may have deferred.
 	Concurrency, Limit int
@@ -66,7 +67,7 @@ func (r *Retrier) Room() int { return r.config.Limit - int(r.count.Load()) }
 
 // Defer stores a message, and makes sure that it is taken in time.
 func (r *Retrier) Defer(ctx context.Context, message store.Deferred, delay time.Duration) error {
-	first, err := r.config.Store.Defer(ctx, message, delay)
+	first, err := r.config.Store.Deferring.Defer(ctx, message, delay)
 	if err != nil {
 		return err
 	}
@@ -81,8 +82,8 @@ func (r *Retrier) Defer(ctx context.Context, message store.Deferred, delay time.
 
 // DeferAll is Defer for messages with claims, in their order and without a delay. After an error, the first few may be stored.
 func (r *Retrier) DeferAll(ctx context.Context, messages []store.Deferred) (err error) {
-	together, can := r.config.Store.(store.BatchDeferring)
-	if !can {
+	together := r.config.Store.BatchDeferring
+	if together == nil {
 		for i := 0; i < len(messages) && err == nil; i++ {
 			err = r.Defer(ctx, messages[i], 0)
 		}
@@ -163,8 +164,8 @@ const restPolls, longestRest = 60, 2 * time.Minute
 
 // rest leaves the polls to the store, while the consumer has no deferred message. It reports whether none has come.
 func (r *Retrier) rest(ctx context.Context) (quiet bool) {
-	idling, can := r.config.Store.(store.Idling)
-	if !can || r.count.Load() > 0 || r.busy.Load() > 0 {
+	idling := r.config.Store.Idling
+	if idling == nil || r.count.Load() > 0 || r.busy.Load() > 0 {
 		return false
 	}
 	news, stop := idling.WatchDeferred(ctx, r.config.Of, r.config.PollEvery)
@@ -197,7 +198,7 @@ const storeTimeout = 10 * time.Second
 func (r *Retrier) tend(ctx context.Context, every time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	count, err := r.config.Store.TendDeferred(ctx, r.config.Of, every/2, r.config.Limit)
+	count, err := r.config.Store.Deferring.TendDeferred(ctx, r.config.Of, every/2, r.config.Limit)
 	if err == nil {
 		r.count.Store(int64(count))
 	}
@@ -224,7 +225,7 @@ func (r *Retrier) take(ctx context.Context) ([]store.Due, error) {
 	asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { deadline.Sleep(asking, time.Second); cancel() })()
-	taken, next, err := r.config.Store.TakeDeferred(asking, r.config.Of, free, r.config.Lease)
+	taken, next, err := r.config.Store.Deferring.TakeDeferred(asking, r.config.Of, free, r.config.Lease)
 	if len(taken) == 0 {
 		brake.Wasted(feedback.Retry)
 	}
@@ -253,8 +254,8 @@ func (r *Retrier) record(ctx context.Context, due store.Due, answer Answer) {
 		writing, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout)
 		var err error
 		if !answer.Acked {
-			err = r.config.Store.ReturnDeferred(writing, due, answer.Delay)
-		} else if err = r.config.Store.FinishDeferred(writing, due); err == nil && !due.ClaimID.IsZero() && r.count.Load() > 0 {
+			err = r.config.Store.Deferring.ReturnDeferred(writing, due, answer.Delay)
+		} else if err = r.config.Store.Deferring.FinishDeferred(writing, due); err == nil && !due.ClaimID.IsZero() && r.count.Load() > 0 {
 			r.count.Add(-1)
 		}
 		if cancel(); err == nil || ctx.Err() != nil {

@@ -6,17 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/wrapper"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
 // A service notices a restore that nobody has begun by two signs. Neither is given by a failover that has lost nothing.
-
-// Housed is the role of a store that can tell itself from a dump of itself.
-type Housed interface {
-	// Home returns up to three words: what a dump does not keep, the server's major version, and what only an upgrade of that may change.
-	Home(ctx context.Context) (string, error)
-}
 
 // Positioned is the role of a broker's connection that keeps the positions of consumers outside the store.
 type Positioned interface {
@@ -25,10 +19,9 @@ type Positioned interface {
 }
 
 // homeOf is empty if it is unknown.
-func homeOf(ctx context.Context, st any) string {
-	behind, _ := wrapper.Behind(st)
-	if housed, is := behind.(Housed); is {
-		if home, err := housed.Home(ctx); err == nil {
+func homeOf(ctx context.Context, st *roles.Store) string {
+	if st.Housed != nil {
+		if home, err := st.Housed.Home(ctx); err == nil {
 			return home
 		}
 	}
@@ -41,7 +34,7 @@ func isCopy(was, is string) bool {
 }
 
 // vouch records that an operator knows what has happened to the store.
-func (s *State) vouch(ctx context.Context, st any) {
+func (s *State) vouch(ctx context.Context, st *roles.Store) {
 	s.Home, s.Sign, s.Noticed = homeOf(ctx, st), "", time.Time{}
 }
 
@@ -50,10 +43,9 @@ var errNoNews = errors.New("nothing has changed")
 // Notice looks for signs that the store has gone back, stores the first, and returns it. It stays until [Declare] or [End].
 //
 // ahead returns a sign, or nothing. It is to ignore what has happened before the time that it gets.
-func Notice(ctx context.Context, st any, now time.Time, ahead func(since time.Time) string) (sign string, err error) {
-	behind, _ := wrapper.Behind(st)
-	keeper, can := behind.(store.Contracts)
-	if !can || !CanHold(st) {
+func Notice(ctx context.Context, st *roles.Store, now time.Time, ahead func(since time.Time) string) (sign string, err error) {
+	keeper := st.Contracts
+	if keeper == nil || !CanHold(st) {
 		return "", nil
 	}
 	home := homeOf(ctx, st)

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/oncebox/oncebox/internal/roles"
 )
 
 // Pause is how long what is held waits before it looks again whether a restore has ended.
@@ -41,7 +43,7 @@ func (w *Watch) Known() State {
 
 // Read returns the state. It fails only if it has never read one, since it is safe to take a restore for open a little longer. It reads
 // outside any transaction that ctx carries.
-func (w *Watch) Read(ctx context.Context, st any) (State, error) {
+func (w *Watch) Read(ctx context.Context, st *roles.Store) (State, error) {
 	switch known := w.known.Load(); {
 	case known == nil:
 		w.mu.Lock()
@@ -58,7 +60,7 @@ func (w *Watch) Read(ctx context.Context, st any) (State, error) {
 	return State{}, errors.Join(ctx.Err(), w.err)
 }
 
-func (w *Watch) refresh(ctx context.Context, st any) {
+func (w *Watch) refresh(ctx context.Context, st *roles.Store) {
 	reading, cancel := context.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, cancel)()
@@ -72,7 +74,7 @@ func (w *Watch) refresh(ctx context.Context, st any) {
 }
 
 // Held is Read for what only a store that [CanHold] does. It asks no other store.
-func (w *Watch) Held(ctx context.Context, st any) (State, error) {
+func (w *Watch) Held(ctx context.Context, st *roles.Store) (State, error) {
 	if w.known.Load() == nil && !CanHold(st) {
 		return State{}, nil
 	}

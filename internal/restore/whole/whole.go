@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/wrapper"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -26,7 +26,7 @@ type State struct {
 	// Open means that the replay has not caught up. Ended is when it had, or zero.
 	Open  bool      `json:"open,omitempty"`
 	Ended time.Time `json:"ended,omitzero"`
-	// Home is the last result of [Housed].Home that anybody has vouched for.
+	// Home is the last result of [roles.Housed].Home that anybody has vouched for.
 	Home string `json:"home,omitempty"`
 	// Sign says why the store seems to have gone back although no restore was begun, or is empty. Noticed is since when.
 	Sign    string    `json:"sign,omitempty"`
@@ -53,10 +53,9 @@ func (s State) Ageless(arrived time.Time) time.Time {
 }
 
 // Load reads the state. It is zero if the store does not show its contracts, also for want of a table or a right.
-func Load(ctx context.Context, st any) (State, error) {
-	behind, _ := wrapper.Behind(st)
-	keeper, can := behind.(store.Contracts)
-	if !can {
+func Load(ctx context.Context, st *roles.Store) (State, error) {
+	keeper := st.Contracts
+	if keeper == nil {
 		return State{}, nil
 	}
 	found, err := read(ctx, keeper)
@@ -67,10 +66,8 @@ func Load(ctx context.Context, st any) (State, error) {
 }
 
 // CanHold reports whether a restore of this store can be open. The others only know up to when they are distrusted.
-func CanHold(st any) bool {
-	behind, _ := wrapper.Behind(st)
-	_, can := behind.(store.Sagas)
-	return can
+func CanHold(st *roles.Store) bool {
+	return st.Sagas != nil
 }
 
 func read(ctx context.Context, from store.Contracts) (found State, err error) {
@@ -108,7 +105,7 @@ func change(ctx context.Context, in store.Contracts, edit func(*State) error) er
 // until [End]. A running process may have read its [Watch] already. The errors include [store.ErrNoTables] and [store.ErrNoRights].
 func Declare(ctx context.Context, in store.Contracts, until time.Time, open bool) error {
 	return change(ctx, in, func(s *State) error {
-		s.vouch(ctx, in)
+		s.vouch(ctx, roles.Of(in))
 		if s.Open = s.Open || open; until.After(s.Until) {
 			s.Until = until
 		}
@@ -125,7 +122,7 @@ func End(ctx context.Context, in store.Contracts, now time.Time) error {
 		if !s.Open && s.Sign == "" {
 			return ErrNotOpen
 		}
-		if s.vouch(ctx, in); s.Open {
+		if s.vouch(ctx, roles.Of(in)); s.Open {
 			s.Open, s.Ended = false, now
 		}
 		return nil

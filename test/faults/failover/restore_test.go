@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/testing/embedpg"
 )
 
@@ -15,9 +16,9 @@ func TestFailover_IsNoSignOfARestore(t *testing.T) {
 	notice := func(server *embedpg.Server) whole.State {
 		st, pool := open(t, server.DSN)
 		defer pool.Close()
-		_, err := whole.Notice(t.Context(), st, time.Now(), func(time.Time) string { return "" })
+		_, err := whole.Notice(t.Context(), roles.Of(st), time.Now(), func(time.Time) string { return "" })
 		require.NoError(t, err)
-		state, err := whole.Load(t.Context(), st)
+		state, err := whole.Load(t.Context(), roles.Of(st))
 		require.NoError(t, err)
 		return state
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/jobs"
 	"github.com/oncebox/oncebox/outbox"
@@ -179,6 +180,6 @@ func (s *service) answerLate() {
 }
 
 func (s *service) goBack() {
-	_, err := whole.Notice(s.t.Context(), s.store, time.Now(), func(time.Time) string { return "its broker is ahead" })
+	_, err := whole.Notice(s.t.Context(), roles.Of(s.store), time.Now(), func(time.Time) string { return "its broker is ahead" })
 	require.NoError(s.t, err)
 }

@@ -201,8 +201,8 @@ func (c *cycle) resume(ctx context.Context, s step) error {
 }
 
 // order returns when each process has logged the change.
-func (c *cycle) order(ctx context.Context, r *reader, give func(context.Context, any, lifecycle.Order) (bool, error), paused bool) error {
-	if _, err := give(ctx, c.operator, lifecycle.Order{Consumer: r.name, Who: who, Why: why, Now: c.now()}); err != nil {
+func (c *cycle) order(ctx context.Context, r *reader, give func(context.Context, storeRoles, lifecycle.Order) (bool, error), paused bool) error {
+	if _, err := give(ctx, rolesOf(c.operator), lifecycle.Order{Consumer: r.name, Who: who, Why: why, Now: c.now()}); err != nil {
 		return &fault{stalled, "a pause or its end is refused", err.Error()}
 	}
 	return until("a process does not notice a pause or its end", func() (bool, error) {
@@ -289,7 +289,7 @@ func (c *cycle) days(ctx context.Context, s step) error {
 	if err := cmp.Or(c.read(ctx, s), c.bed.exec(ctx, dateClaims), c.pass(ctx, time.Duration(days)*day)); err != nil {
 		return err
 	}
-	held, err := lifecycle.Load(ctx, c.operator)
+	held, err := lifecycle.Load(ctx, rolesOf(c.operator))
 	order := store.SweepOrder{Part: store.SweepClaims, Rows: 50_000, Outage: day, Clock: c.now(), Spare: strings.Join(held.Spared(c.now()), "\n")}
 	for swept := (store.Swept{}); err == nil && !swept.Done; {
 		swept, err = c.operator.Sweep(ctx, order)

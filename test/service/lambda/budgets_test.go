@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/test/kit/brokers/sqstest"
@@ -109,7 +110,7 @@ func TestLambda_TheScheduledCallCountsAsARelay(t *testing.T) {
 		f := b.warm()
 		count := func() (int, triage.Lapse) {
 			state := b.outbox(f)
-			lapse, err := triage.CountCalls(t.Context(), f.store, &state)
+			lapse, err := triage.CountCalls(t.Context(), roles.Of(f.store), &state)
 			require.NoError(t, err)
 			return state.Relays, lapse
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/lifecycle"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/test/kit/brokers"
 )
@@ -237,7 +238,7 @@ func TestPause_KeepsClaimsBeyondTheLongestOutage(t *testing.T) {
 
 func TestPause_IsRefusedWithPubSub(t *testing.T) {
 	b := setup(t, onPostgres)
-	_, err := lifecycle.Pause(t.Context(), b.store, order())
+	_, err := lifecycle.Pause(t.Context(), roles.Of(b.store), order())
 	require.ErrorIs(t, err, lifecycle.ErrNotInService)
 	b.start(role{Name: billing}).stop()
 	b.pause()
@@ -245,6 +246,6 @@ func TestPause_IsRefusedWithPubSub(t *testing.T) {
 	b.refuses("is paused", role{Name: billing})
 	b.resume()
 	b.start(role{Name: billing})
-	_, err = lifecycle.Pause(t.Context(), b.store, order())
+	_, err = lifecycle.Pause(t.Context(), roles.Of(b.store), order())
 	require.ErrorIs(t, err, lifecycle.ErrDeaf)
 }

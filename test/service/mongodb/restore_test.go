@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store/mongodb"
 )
 
@@ -18,7 +19,7 @@ func TestRestore_IsNoticedAndHoldsAPaymentUntilTheExportLacksIt(t *testing.T) {
 	lost, st, command := connect(t, freshIn(t, "ONCEBOX_MONGODB_URL"), mongodb.Config{}), connect(t, url, mongodb.Config{}), operatorOf(t, url)
 	notice := func(of *mongodb.Store) string {
 		require.NoError(t, of.Prepare(t.Context()))
-		sign, err := whole.Notice(t.Context(), of, time.Now(), func(time.Time) string { return "" })
+		sign, err := whole.Notice(t.Context(), roles.Of(of), time.Now(), func(time.Time) string { return "" })
 		require.NoError(t, err)
 		return sign
 	}
