@@ -4,14 +4,12 @@ package destination
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"net/url"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
@@ -96,8 +94,7 @@ func (b Broker) String() string {
 	return strings.TrimSpace(b.Kind + " " + b.Hosts + " " + b.Space + " " + b.Schema)
 }
 
-// RecordName is that of the record among the contracts. No consumer's name begins with a space.
-const RecordName = " outbox"
+const outboxRecord note.Name[Record] = note.Outbox
 
 // Record is the broker of the service that has started last, and the store's time then. At is zero if there is none.
 type Record struct {
@@ -109,37 +106,22 @@ type Record struct {
 }
 
 // Read returns the record of a store. One that lacks the role, its table or the rights has none, and saves none.
-func Read(ctx context.Context, st *roles.Store) (found Record, err error) {
-	keeper := st.Contracts
-	if keeper == nil {
-		return found, nil
+func Read(ctx context.Context, st *roles.Store) (Record, error) {
+	if st.Contracts == nil {
+		return Record{}, nil
 	}
-	all, err := keeper.Contracts(ctx)
+	found, revision, err := outboxRecord.Read(ctx, st.Contracts)
 	if err != nil {
-		return found, unlessUnkept(err)
+		return Record{}, note.UnlessUnprepared(err)
 	}
-	found.keeper = keeper
-	if i := slices.IndexFunc(all, func(one store.Contract) bool { return one.Consumer == RecordName }); i >= 0 {
-		found.revision = all[i].Revision
-		if err := json.Unmarshal(all[i].Terms, &found); err != nil {
-			return found, fmt.Errorf("read the outbox's broker: %w", err)
-		}
-	}
+	found.revision, found.keeper = revision, st.Contracts
 	return found, nil
 }
 
 // Replace stores the next record. It fails with [store.ErrConflict] if another was stored since r was read.
 func (r Record) Replace(ctx context.Context, by Broker, now time.Time) error {
-	terms, err := json.Marshal(Record{Broker: by, At: now})
-	if err != nil || r.keeper == nil {
-		return err
-	}
-	return unlessUnkept(r.keeper.SaveContract(ctx, store.Contract{Consumer: RecordName, Revision: r.revision + 1, Terms: terms}))
-}
-
-func unlessUnkept(err error) error {
-	if errors.Is(err, store.ErrNoTables) || errors.Is(err, store.ErrNoRights) {
+	if r.keeper == nil {
 		return nil
 	}
-	return err
+	return note.UnlessUnprepared(outboxRecord.Save(ctx, r.keeper, Record{Broker: by, At: now}, r.revision))
 }

@@ -3,15 +3,12 @@
 package lifecycle
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/internal/roles"
@@ -25,12 +22,11 @@ const (
 	ObeyedWithin = 5 * time.Second
 )
 
-// recordName is that of the state among the contracts. No consumer's name begins with a space.
-const recordName = " lifecycle"
+const record note.Name[State] = note.Lifecycle
 
 // State has its maps by the names of consumers. Its times are by the store's clock.
 //
-// Invariant: it is stored in JSON, and none of its own members is called like one of a contract.
+// Invariant: it is stored in JSON.
 type State struct {
 	// Paused has the time at which each pause began.
 	Paused map[string]time.Time `json:"paused,omitempty"`
@@ -99,7 +95,7 @@ func Load(ctx context.Context, st *roles.Store) (State, error) {
 		return State{}, nil
 	}
 	state, err := Read(ctx, role)
-	if errors.Is(err, store.ErrNoTables) || errors.Is(err, store.ErrNoRights) {
+	if note.IsUnprepared(err) {
 		return State{}, nil
 	}
 	return state, err
@@ -107,20 +103,27 @@ func Load(ctx context.Context, st *roles.Store) (State, error) {
 
 // Read returns the state, whose maps are not nil. Its errors include [store.ErrNoTables] and [store.ErrNoRights].
 func Read(ctx context.Context, from store.Lifecycle) (State, error) {
-	stored, err := from.Contract(ctx, recordName)
-	state := State{make(map[string]time.Time), make(map[string]time.Time), make(map[string]Rebuild), stored.Revision}
-	if err == nil && stored.Revision > 0 {
-		err = json.Unmarshal(stored.Terms, &state)
+	state, revision, err := record.Read(ctx, ownRow{from: from})
+	state.makeMaps()
+	state.Revision = revision
+	return state, err
+}
+
+func (s *State) makeMaps() {
+	if s.Paused == nil {
+		s.Paused = make(map[string]time.Time)
 	}
-	if err != nil {
-		return state, fmt.Errorf("read which consumers are paused: %w", err)
+	if s.Catching == nil {
+		s.Catching = make(map[string]time.Time)
 	}
-	return state, nil
+	if s.Rebuilds == nil {
+		s.Rebuilds = make(map[string]Rebuild)
+	}
 }
 
 // AwaitChange returns when the state may have another revision, and reports false if ctx has ended. It shares the poll of an idle process.
 func AwaitChange(ctx context.Context, in store.Lifecycle, revision int64) bool {
-	news, stop := in.WatchContract(ctx, recordName, revision, lookEvery)
+	news, stop := in.WatchContract(ctx, note.Lifecycle, revision, lookEvery)
 	defer stop()
 	if news == nil {
 		return deadline.Sleep(ctx, lookEvery)
@@ -134,23 +137,28 @@ func AwaitChange(ctx context.Context, in store.Lifecycle, revision int64) bool {
 
 // Change has save store the state that edit leaves, if that differs. It begins again if another change was faster.
 func Change(ctx context.Context, in store.Lifecycle, edit func(State), save func(context.Context, store.Contract) error) (State, error) {
-	for {
-		state, err := Read(ctx, in)
-		if err != nil {
-			return state, err
-		}
-		before := state.encode()
-		if edit(state); bytes.Equal(before, state.encode()) {
-			return state, nil
-		}
-		state.Revision++
-		if err := save(ctx, store.Contract{Consumer: recordName, Revision: state.Revision, Terms: state.encode()}); !errors.Is(err, store.ErrConflict) {
-			return state, err
-		}
-	}
+	state, revision, err := record.Change(ctx, ownRow{in, save}, func(s *State) error {
+		s.makeMaps()
+		edit(*s)
+		return nil
+	})
+	state.Revision = revision
+	return state, err
 }
 
-func (s State) encode() []byte {
-	text, _ := json.Marshal(s) //nolint:errchkjson // its times are from clocks
-	return text
+// ownRow narrows the contracts to the row of the state. Every process polls that row, and must not read all others too.
+type ownRow struct {
+	from store.Lifecycle
+	save func(context.Context, store.Contract) error
 }
+
+func (o ownRow) Contracts(ctx context.Context) ([]store.Contract, error) {
+	row, err := o.from.Contract(ctx, note.Lifecycle)
+	if err != nil || row.Revision == 0 {
+		return nil, err
+	}
+	row.Consumer = note.Lifecycle
+	return []store.Contract{row}, nil
+}
+
+func (o ownRow) SaveContract(ctx context.Context, row store.Contract) error { return o.save(ctx, row) }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
@@ -21,6 +22,8 @@ type contracts struct {
 	byName    map[string]*contract.Contract
 	revisions map[string]int64
 	outsets   map[string]*outset
+	// knowsBroker means that a service has recorded the broker of the outbox.
+	knowsBroker bool
 	// reports has the last of each consumer, and observers the last in observe mode, if reports were read.
 	reports, observers map[string]store.Reported
 	// unkept is why the store keeps no contracts, or nil. They are then made of the last day's reports.
@@ -44,20 +47,12 @@ func readContracts(ctx context.Context, st Store, withReports bool) (all contrac
 	}
 	var stored []store.Contract
 	if keeper, can := st.(store.Contracts); can {
-		if stored, all.unkept = keeper.Contracts(ctx); all.unkept != nil && !isUnprepared(all.unkept) {
+		if stored, all.unkept = keeper.Contracts(ctx); all.unkept != nil && !note.IsUnprepared(all.unkept) {
 			return all, all.unkept
 		}
 	}
-	for _, one := range stored {
-		var into any = all.of(one.Consumer)
-		if name, is := strings.CutPrefix(one.Consumer, outsetPrefix); is {
-			all.outsets[name] = new(outset)
-			into = all.outsets[name]
-		}
-		if err := json.Unmarshal(one.Terms, into); err != nil {
-			return all, fmt.Errorf("%s: its stored contract is damaged: %w", mistake.Consumer(one.Consumer), err)
-		}
-		all.revisions[one.Consumer] = one.Revision
+	if err := all.decode(stored); err != nil {
+		return all, err
 	}
 	if withReports || all.unkept != nil {
 		err = all.adoptReports(ctx, st)
@@ -65,15 +60,29 @@ func readContracts(ctx context.Context, st Store, withReports bool) (all contrac
 	return all, err
 }
 
-func isUnprepared(err error) bool {
-	return errors.Is(err, store.ErrNoTables) || errors.Is(err, store.ErrNoRights)
-}
-
-func unlessUnprepared(err error) error {
-	if isUnprepared(err) {
-		return nil
+// decode enters the rows of the store.
+func (all *contracts) decode(rows []store.Contract) error {
+	damaged := func(row store.Contract, err error) error {
+		return fmt.Errorf("%s: its stored contract is damaged: %w", mistake.Consumer(row.Consumer), err)
 	}
-	return err
+	consumers, records := note.Split(rows)
+	for _, row := range consumers {
+		if err := json.Unmarshal(row.Terms, all.of(row.Consumer)); err != nil {
+			return damaged(row, err)
+		}
+		all.revisions[row.Consumer] = row.Revision
+	}
+	for _, row := range records {
+		all.knowsBroker = all.knowsBroker || row.Consumer == note.Outbox
+		if name, ok := strings.CutPrefix(row.Consumer, note.Outset); ok {
+			began, _, err := outsetOf(name).Find(records)
+			if err != nil {
+				return damaged(row, err)
+			}
+			all.outsets[name] = &began
+		}
+	}
+	return nil
 }
 
 func (all contracts) adoptReports(ctx context.Context, st Store) error {

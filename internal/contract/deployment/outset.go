@@ -3,12 +3,12 @@ package deployment
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/lifecycle"
@@ -41,12 +41,11 @@ func (o Outset) Setting() string {
 	return ""
 }
 
-// outsetPrefix precedes the consumer's name in that of its record among the contracts.
-const outsetPrefix = " outset "
+func outsetOf(consumer string) note.Name[outset] { return note.Name[outset](note.Outset + consumer) }
 
 // outset is how a consumer has begun.
 //
-// Invariant: it is stored in JSON, and none of its own members is called like one of a contract.
+// Invariant: it is stored in JSON.
 type outset struct {
 	Broker   string           `json:"broker"`
 	Topic    string           `json:"topic"`
@@ -158,11 +157,7 @@ func (r *Deployment) decideOutset(ctx context.Context, all contracts, d *Consume
 	if err != nil {
 		return err
 	}
-	terms, err := json.Marshal(made)
-	if err == nil {
-		err = keeper.SaveContract(ctx, store.Contract{Consumer: outsetPrefix + d.Name, Revision: 1, Terms: terms})
-	}
-	if err != nil {
+	if err := outsetOf(d.Name).Save(ctx, keeper, *made, 0); err != nil {
 		return err
 	}
 	if all.outsets[d.Name] = made; keeps {

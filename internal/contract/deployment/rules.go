@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/destination"
+	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -39,7 +39,7 @@ func (all contracts) readingOf(ctx context.Context, st Store, name string) (cont
 	if slices.ContainsFunc(whole.Consumers, func(one store.ConsumerState) bool { return one.Name == name }) {
 		return contract.Lenient, nil
 	}
-	return contract.Strict, unlessUnprepared(err)
+	return contract.Strict, note.UnlessUnprepared(err)
 }
 
 // comeFromLenient reports whether a consumer that has signed nothing may be one of release a31056e4: no later release has run
@@ -49,7 +49,7 @@ func (all contracts) comeFromLenient() bool {
 	for _, one := range all.byName {
 		began[one.Reading] = began[one.Reading] || one.IsSigned()
 	}
-	return !began[contract.Guessing] && (began[contract.Lenient] || all.revisions[destination.RecordName] == 0)
+	return !began[contract.Guessing] && (began[contract.Lenient] || !all.knowsBroker)
 }
 
 // Rules returns those that apply to the consumer. Until it has signed, only its own setting can make it lenient.

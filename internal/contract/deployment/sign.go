@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/store"
@@ -30,7 +31,7 @@ func (r *Deployment) compare(ctx context.Context, all contracts, d *Consumer, no
 		deferrals, err = reader.Deferrals(ctx)
 		start.Waiting = slices.ContainsFunc(deferrals, func(of store.Deferrals) bool { return of.Consumer == name && of.Messages > 0 })
 	}
-	if err = cmp.Or(mistake.Within("database", unlessUnprepared(err)), r.hasQueueAlone(all, d)); err != nil {
+	if err = cmp.Or(mistake.Within("database", note.UnlessUnprepared(err)), r.hasQueueAlone(all, d)); err != nil {
 		return contract.Verdict{Refusals: []error{err}}, began
 	}
 	verdict = own.Compare(start)

@@ -9,10 +9,10 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
@@ -45,11 +45,7 @@ func (f *Fact) Rules(ctx context.Context, st *roles.Store, name string) (contrac
 }
 
 func read(ctx context.Context, st *roles.Store, name string) (contract.Reading, error) {
-	keeper := st.Contracts
-	if keeper == nil {
-		return contract.Guessing, nil
-	}
-	all, err := keeper.Contracts(ctx)
+	all, err := note.Consumers(ctx, st.Contracts)
 	switch {
 	case errors.Is(err, store.ErrNoTables): // the schema is still that of a31056e4
 		return contract.Lenient, nil
@@ -68,21 +64,14 @@ func read(ctx context.Context, st *roles.Store, name string) (contract.Reading, 
 		return contract.Guessing, nil
 	}
 	// The others may be retired. If this fails, the next process tries again.
-	_ = keeper.SaveContract(ctx, store.Contract{Consumer: name, Revision: 1, Terms: []byte(Terms)})
+	_ = st.Contracts.SaveContract(ctx, store.Contract{Consumer: name, Revision: 1, Terms: []byte(Terms)})
 	return contract.Lenient, nil
 }
 
 // AllStrict reports whether a store has consumers with contracts, and none of them began under an earlier release.
-func AllStrict(all []store.Contract) (strict bool) {
-	for _, one := range all {
-		if strings.HasPrefix(one.Consumer, " ") { // a record of the whole store
-			continue
-		}
-		if strict = rulesOf(one) == contract.Strict; !strict {
-			break
-		}
-	}
-	return strict
+func AllStrict(rows []store.Contract) bool {
+	consumers, _ := note.Split(rows)
+	return len(consumers) > 0 && !slices.ContainsFunc(consumers, func(one store.Contract) bool { return rulesOf(one) != contract.Strict })
 }
 
 func rulesOf(stored store.Contract) contract.Reading {

@@ -2,12 +2,11 @@ package whole
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/store"
 )
 
 // A service notices a restore that nobody has begun by two signs. Neither is given by a failover that has lost nothing.
@@ -38,38 +37,29 @@ func (s *State) vouch(ctx context.Context, st *roles.Store) {
 	s.Home, s.Sign, s.Noticed = homeOf(ctx, st), "", time.Time{}
 }
 
-var errNoNews = errors.New("nothing has changed")
-
 // Notice looks for signs that the store has gone back, stores the first, and returns it. It stays until [Declare] or [End].
 //
 // ahead returns a sign, or nothing. It is to ignore what has happened before the time that it gets.
 func Notice(ctx context.Context, st *roles.Store, now time.Time, ahead func(since time.Time) string) (sign string, err error) {
-	keeper := st.Contracts
-	if keeper == nil || !CanHold(st) {
+	if st.Contracts == nil || !CanHold(st) {
 		return "", nil
 	}
 	home := homeOf(ctx, st)
-	err = change(ctx, keeper, func(s *State) error {
-		switch sign = s.Sign; {
-		case sign != "":
-			return errNoNews
-		case isCopy(s.Home, home):
-			sign = "it is a copy, as from a dump"
-		default:
-			sign = ahead(s.Until)
-		}
-		if sign != "" {
-			s.Sign, s.Noticed = sign, now
+	state, _, err := record.Change(ctx, st.Contracts, func(s *State) error {
+		switch {
+		case s.Sign != "":
 			return nil
+		case isCopy(s.Home, home):
+			s.Sign = "it is a copy, as from a dump"
+		default:
+			s.Sign = ahead(s.Until)
 		}
-		if home == "" || home == s.Home {
-			return errNoNews
+		if s.Sign != "" {
+			s.Noticed = now
+		} else if home != "" {
+			s.Home = home
 		}
-		s.Home = home
 		return nil
 	})
-	if errors.Is(err, errNoNews) || errors.Is(err, store.ErrNoTables) || errors.Is(err, store.ErrNoRights) {
-		err = nil
-	}
-	return sign, err
+	return state.Sign, note.UnlessUnprepared(err)
 }

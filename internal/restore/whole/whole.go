@@ -4,18 +4,15 @@ package whole
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"slices"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
-// recordName is that of the state among the contracts. No consumer's name begins with a space.
-const recordName = " restore"
+const record note.Name[State] = note.Restore
 
 // State is what a store keeps of its last restore. It is zero if there was none. Its times are by the store's clock.
 //
@@ -34,8 +31,6 @@ type State struct {
 
 	// Unreadable means that this role may not read the state, which is then zero.
 	Unreadable bool `json:"-"`
-
-	revision int64
 }
 
 // Doubts reports whether work that began at a time may have been done before the restore. A zero time is an unknown one.
@@ -54,12 +49,11 @@ func (s State) Ageless(arrived time.Time) time.Time {
 
 // Load reads the state. It is zero if the store does not show its contracts, also for want of a table or a right.
 func Load(ctx context.Context, st *roles.Store) (State, error) {
-	keeper := st.Contracts
-	if keeper == nil {
+	if st.Contracts == nil {
 		return State{}, nil
 	}
-	found, err := read(ctx, keeper)
-	if errors.Is(err, store.ErrNoTables) || errors.Is(err, store.ErrNoRights) {
+	found, _, err := record.Read(ctx, st.Contracts)
+	if note.IsUnprepared(err) {
 		return State{Unreadable: errors.Is(err, store.ErrNoRights)}, nil
 	}
 	return found, err
@@ -70,47 +64,18 @@ func CanHold(st *roles.Store) bool {
 	return st.Sagas != nil
 }
 
-func read(ctx context.Context, from store.Contracts) (found State, err error) {
-	all, err := from.Contracts(ctx)
-	if i := slices.IndexFunc(all, func(one store.Contract) bool { return one.Consumer == recordName }); err == nil && i >= 0 {
-		found.revision, err = all[i].Revision, json.Unmarshal(all[i].Terms, &found)
-	}
-	if err != nil {
-		return found, fmt.Errorf("read the last restore: %w", err)
-	}
-	return found, nil
-}
-
-// change stores the state that edit leaves, unless that fails.
-func change(ctx context.Context, in store.Contracts, edit func(*State) error) error {
-	for {
-		state, err := read(ctx, in)
-		if err == nil {
-			err = edit(&state)
-		}
-		var terms []byte
-		if err == nil {
-			terms, err = json.Marshal(state)
-		}
-		if err == nil {
-			err = in.SaveContract(ctx, store.Contract{Consumer: recordName, Revision: state.revision + 1, Terms: terms})
-		}
-		if !errors.Is(err, store.ErrConflict) {
-			return err
-		}
-	}
-}
-
 // Declare distrusts all leased consumers and sagas up to a time, unless a later one is stored. If open is set, what becomes due is held
 // until [End]. A running process may have read its [Watch] already. The errors include [store.ErrNoTables] and [store.ErrNoRights].
 func Declare(ctx context.Context, in store.Contracts, until time.Time, open bool) error {
-	return change(ctx, in, func(s *State) error {
+	_, _, err := record.Change(ctx, in, func(s *State) error {
 		s.vouch(ctx, roles.Of(in))
-		if s.Open = s.Open || open; until.After(s.Until) {
+		s.Open = s.Open || open
+		if until.After(s.Until) {
 			s.Until = until
 		}
 		return nil
 	})
+	return err
 }
 
 // ErrNotOpen means that there is no restore to end.
@@ -118,13 +83,15 @@ var ErrNotOpen = errors.New("no restore is under way")
 
 // End lets all that was held go on, and dismisses a sign of [Notice]. Without either, it returns [ErrNotOpen].
 func End(ctx context.Context, in store.Contracts, now time.Time) error {
-	return change(ctx, in, func(s *State) error {
+	_, _, err := record.Change(ctx, in, func(s *State) error {
 		if !s.Open && s.Sign == "" {
 			return ErrNotOpen
 		}
-		if s.vouch(ctx, roles.Of(in)); s.Open {
+		s.vouch(ctx, roles.Of(in))
+		if s.Open {
 			s.Open, s.Ended = false, now
 		}
 		return nil
 	})
+	return err
 }

@@ -1,0 +1,93 @@
+package note_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/internal/contract/note"
+	"github.com/oncebox/oncebox/internal/destination"
+	"github.com/oncebox/oncebox/internal/lifecycle"
+	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/memory"
+)
+
+type count struct{ N int }
+
+const counter note.Name[count] = " counter"
+
+func TestChange_BeginsAgainAfterAFasterSave(t *testing.T) {
+	t.Parallel()
+	st := memory.New()
+	value, revision, err := counter.Change(t.Context(), st, func(c *count) error {
+		if c.N == 0 {
+			require.NoError(t, counter.Save(t.Context(), st, count{10}, 0))
+		}
+		c.N++
+		return nil
+	})
+	require.NoError(t, err)
+	require.Equal(t, count{11}, value)
+	require.EqualValues(t, 2, revision)
+}
+
+func TestChange_SavesNeitherAFailedNorAnEmptyEdit(t *testing.T) {
+	t.Parallel()
+	st, refused := memory.New(), errors.New("refused")
+	_, _, err := counter.Change(t.Context(), st, func(c *count) error { c.N++; return refused })
+	require.ErrorIs(t, err, refused)
+	_, revision, err := counter.Change(t.Context(), st, func(*count) error { return nil })
+	require.NoError(t, err)
+	require.Zero(t, revision)
+}
+
+var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
+
+type stoppedClock struct{ *memory.Store }
+
+func (stoppedClock) Now(context.Context) (time.Time, error) { return noon, nil }
+
+type neverListed struct{ *memory.Store }
+
+func (neverListed) Contracts(context.Context) ([]store.Contract, error) {
+	return nil, errors.New("all rows were read")
+}
+
+func TestRecords_KeepTheirBytesAndAreNoConsumers(t *testing.T) {
+	t.Parallel()
+	ctx, st := t.Context(), memory.New()
+	billing := store.Contract{Consumer: "billing", Revision: 1, Terms: []byte(`{}`)}
+	require.NoError(t, st.SaveContract(ctx, billing))
+	require.NoError(t, whole.Declare(ctx, st, noon, true))
+	require.NoError(t, destination.NoteCall(ctx, roles.Of(stoppedClock{st})))
+	last, err := destination.Read(ctx, roles.Of(st))
+	require.NoError(t, err)
+	require.NoError(t, last.Replace(ctx, destination.Broker{Kind: destination.NATS}, noon))
+	_, err = lifecycle.Change(ctx, neverListed{st}, func(s lifecycle.State) { s.Paused["billing"] = noon }, st.SaveContract)
+	require.NoError(t, err)
+	state, err := lifecycle.Read(ctx, neverListed{st})
+	require.NoError(t, err)
+	require.EqualValues(t, 1, state.Revision)
+
+	rows, err := st.Contracts(ctx)
+	require.NoError(t, err)
+	stored := make(map[string]string)
+	for _, row := range rows {
+		stored[row.Consumer] = string(row.Terms)
+	}
+	require.Equal(t, map[string]string{
+		" lifecycle": `{"paused":{"billing":"2026-01-02T12:00:00Z"}}`,
+		" outbox":    `{"publishes_to":{"kind":"NATS"},"publishes_since":"2026-01-02T12:00:00Z"}`,
+		" restore":   `{"distrusted_until":"2026-01-02T12:00:00Z","open":true}`,
+		" scheduled": `{"last_call":"2026-01-02T12:00:00Z"}`,
+		"billing":    `{}`,
+	}, stored)
+	consumers, err := note.Consumers(ctx, st)
+	require.NoError(t, err)
+	require.Equal(t, []store.Contract{billing}, consumers)
+}
