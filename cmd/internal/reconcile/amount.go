@@ -3,20 +3,20 @@ package reconcile
 import (
 	"slices"
 
-	"github.com/oncebox/oncebox/cmd/internal/statement"
+	"github.com/oncebox/oncebox/internal/repair/payments"
 )
 
 // weighing is a call's stated amount beside the export's. It is zero if there is nothing to compare.
 type weighing struct {
-	stated, reported statement.Total
+	stated, reported payments.Total
 	agrees           bool
 	// obstacle is set if the export does not tell.
-	obstacle statement.Obstacle
+	obstacle payments.Obstacle
 	// parts counts the payments or refunds whose amounts make up the reported one.
 	parts int
 }
 
-func (w weighing) made() bool { return w.stated != statement.Total{} }
+func (w weighing) made() bool { return w.stated != payments.Total{} }
 
 func (w weighing) differs() bool { return w.made() && !w.agrees && w.obstacle == "" }
 
@@ -32,8 +32,8 @@ func (e *Export) weigh(one *call, effects []effect, all []call) weighing {
 	if len(effects) == 0 {
 		return weighing{}
 	}
-	w := weighing{stated: statement.TotalOf(one.Amount.Minor, one.Amount.Currency)}
-	var whole statement.Total
+	w := weighing{stated: payments.TotalOf(one.Amount.Minor, one.Amount.Currency)}
+	var whole payments.Total
 	whole, w.parts = e.totalOf(effects, one.purpose, false)
 	if w.reported = whole; one.purpose == captures {
 		w.reported, _ = e.totalOf(effects, one.purpose, true)
@@ -53,26 +53,26 @@ func (e *Export) weigh(one *call, effects []effect, all []call) weighing {
 	if w.differs() && one.rivals > 0 && slices.ContainsFunc(one.sharers(all), func(other purpose) bool {
 		return other == one.purpose || other.undoes() != one.purpose.undoes()
 	}) {
-		w.obstacle = statement.Several
+		w.obstacle = payments.Several
 	}
 	return w
 }
 
 // weighs reports whether an effect has money that a call with this purpose has moved or reserved.
 func (p purpose) weighs(one effect) bool {
-	if one.kind == statement.Other || one.rows[0].kind != one.kind { // the latter is known only by its refund
+	if one.kind == payments.Other || one.rows[0].kind != one.kind { // the latter is known only by its refund
 		return false
 	}
-	return one.state == statement.Done || one.state == statement.Unsaid || one.state == statement.Refunded ||
-		one.state == statement.Authorized && p != captures
+	return one.state == payments.Done || one.state == payments.Unsaid || one.state == payments.Refunded ||
+		one.state == payments.Authorized && p != captures
 }
 
 // capturesOf returns the sum and number of the stated captures in a call's generation.
-func capturesOf(one *call, all []call) (sum statement.Total, count int) {
+func capturesOf(one *call, all []call) (sum payments.Total, count int) {
 	for _, other := range all {
 		if other.purpose == captures && other.Provider == one.Provider && other.Generation == one.Generation &&
 			!other.Fate().Harmless() && other.Amount.Currency != "" {
-			sum, count = sum.Plus(statement.TotalOf(other.Amount.Minor, other.Amount.Currency)), count+1
+			sum, count = sum.Plus(payments.TotalOf(other.Amount.Minor, other.Amount.Currency)), count+1
 		}
 	}
 	return sum, count
@@ -87,22 +87,22 @@ func (e *Export) capturedAgain(one *call, all []call) bool {
 		}
 	}
 	return one.purpose == captures && slices.ContainsFunc(one.effects, func(its effect) bool {
-		return statement.Captures(e.amountsOf(its)) > max(asked, 1)
+		return payments.Captures(e.amountsOf(its)) > max(asked, 1)
 	})
 }
 
 // totalOf adds up effects, and counts those with money. With share, it takes only the captures by which they were
 // found.
-func (e *Export) totalOf(effects []effect, of purpose, share bool) (sum statement.Total, parts int) {
+func (e *Export) totalOf(effects []effect, of purpose, share bool) (sum payments.Total, parts int) {
 	aliases := !e.Bank && count(effects) < len(effects) // such as pi_1 and ch_1 in a plain table
 	for _, one := range effects {
-		if of == refunds && one.kind == statement.Payment {
-			return statement.Total{Obstacle: statement.NoAmount}, 0
+		if of == refunds && one.kind == payments.Payment {
+			return payments.Total{Obstacle: payments.NoAmount}, 0
 		}
 		total := e.moneyOf(one, share)
 		switch {
 		case aliases && parts > 0 && total != sum:
-			return statement.Total{Obstacle: statement.Several}, 0
+			return payments.Total{Obstacle: payments.Several}, 0
 		case aliases:
 			sum, parts = total, 1
 		case total.Value > 0:
@@ -118,29 +118,29 @@ func (e *Export) totalOf(effects []effect, of purpose, share bool) (sum statemen
 const maxRowsOfObject = 1000
 
 const (
-	tooManyRows    statement.Obstacle = "the export has more than 1000 rows for its payment; export a shorter time, without overlaps"
-	onlyAuthorized statement.Obstacle = "the export may have the authorized amount instead of the captured one; compare the events or the balance report"
-	noRefunds      statement.Obstacle = "the export has no rows for refunds, so more may have been refunded; compare the events or the balance report"
+	tooManyRows    payments.Obstacle = "the export has more than 1000 rows for its payment; export a shorter time, without overlaps"
+	onlyAuthorized payments.Obstacle = "the export may have the authorized amount instead of the captured one; compare the events or the balance report"
+	noRefunds      payments.Obstacle = "the export has no rows for refunds, so more may have been refunded; compare the events or the balance report"
 )
 
 // amountsOf returns the amounts of the rows by which an effect was found.
-func (e *Export) amountsOf(one effect) []statement.Amount {
-	own := make([]statement.Amount, len(one.rows))
+func (e *Export) amountsOf(one effect) []payments.Amount {
+	own := make([]payments.Amount, len(one.rows))
 	for i, its := range one.rows {
 		own[i] = e.amounts.of(int(its.number))
 	}
 	return own
 }
 
-func (e *Export) moneyOf(one effect, share bool) statement.Total {
+func (e *Export) moneyOf(one effect, share bool) payments.Total {
 	own := e.amountsOf(one)
 	if !one.rows[0].linked() {
 		return e.Total(own)
 	}
-	var all []statement.Amount
+	var all []payments.Amount
 	for number := range e.numbers(byObject, one.object) {
 		if len(all) == maxRowsOfObject {
-			return statement.Total{Obstacle: tooManyRows}
+			return payments.Total{Obstacle: tooManyRows}
 		}
 		all = append(all, e.amounts.of(number))
 	}

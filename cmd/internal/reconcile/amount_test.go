@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/reconcile"
 	"github.com/oncebox/oncebox/cmd/internal/statement"
+	"github.com/oncebox/oncebox/internal/repair/payments"
 )
 
 var (
@@ -83,7 +84,7 @@ func weighed(t *testing.T, from export, records []string) string {
 	return strings.Join(said, "; ")
 }
 
-func unchecked(why statement.Obstacle) string {
+func unchecked(why payments.Obstacle) string {
 	both := []string{string(why), "unchecked"}
 	slices.Sort(both)
 	return strings.Join(both, "; ")
@@ -120,21 +121,21 @@ func TestCompare_WeighsAmountsAlikeInAnyOrderAndTwice(t *testing.T) {
 		"a completed record differs too":       {paid, sums("1,A-payments,paid,EUR,100.01"), "100.01 EUR"},
 		"no amount is stated":                  {pay, sums("1,A-payments,paid,EUR,?"), proven},
 		"a cent beyond floats":                 {pay + "9007199254740993_EUR", sums("1,A-payments,paid,EUR,90071992547409.92"), "90071992547409.92 EUR"},
-		"no column proves nothing":             {lost, plain("1,A-payments,paid"), unchecked(statement.NoAmount)},
-		"and is no difference":                 {paid, plain("1,A-payments,paid"), string(statement.NoAmount)},
-		"no currency":                          {lost, sums("1,A-payments,paid,,100.00"), unchecked(statement.NoCurrency)},
-		"whole numbers may be cents":           {lost, sums("1,A-payments,paid,EUR,100"), unchecked(statement.NoUnit)},
+		"no column proves nothing":             {lost, plain("1,A-payments,paid"), unchecked(payments.NoAmount)},
+		"and is no difference":                 {paid, plain("1,A-payments,paid"), string(payments.NoAmount)},
+		"no currency":                          {lost, sums("1,A-payments,paid,,100.00"), unchecked(payments.NoCurrency)},
+		"whole numbers may be cents":           {lost, sums("1,A-payments,paid,EUR,100"), unchecked(payments.NoUnit)},
 		"unless another has decimals":          {lost, sums("1,A-payments,paid,EUR,100", "2,x,paid,EUR,1.5"), proven},
 		"yen have none":                        {pay + "100_JPY", sums("1,A-payments,paid,JPY,100"), proven},
 		"dinars have three":                    {pay + "1250_KWD", sums("1,A-payments,paid,KWD,1.250"), proven},
-		"two amounts of one object":            {lost, sums("1,A-payments,paid,EUR,100.00", "1,A-payments,paid,EUR,60.00"), unchecked(statement.Several)},
+		"two amounts of one object":            {lost, sums("1,A-payments,paid,EUR,100.00", "1,A-payments,paid,EUR,60.00"), unchecked(payments.Several)},
 		"an intent and its charge are one":     {paid, sums("pi_1,A-payments,paid,EUR,100.00", "ch_1,A-payments,paid,EUR,100.00"), ""},
 		"a declined try has no amount":         {lost, sums("1,A-payments,paid,EUR,100.00", "2,A-payments,failed,EUR,7.00"), proven},
 		"two whole payments are repeated":      {lost, sums("1,A-payments,paid,EUR,100.00", "2,A-payments,paid,EUR,100.00"), "repeated"},
 		"two generations do not add up":        {"completed: A payments failed, 2 payments completed 100_EUR", sums("1,A-payments,paid,EUR,1.00", "2,2-payments,paid,EUR,1.00"), "repeated"},
 		"a customer has no amount":             {lost + ", A customers completed 10000_EUR", sums("1,A-payments,paid,EUR,100.00"), proven},
-		"a refund is no part of a payment":     {lost, sums("1,A-payments,paid,EUR,70.00", "2,A-payments,paid,EUR,-30.00"), "repeated; " + unchecked(statement.Several)},
-		"a symbol of another currency":         {lost, sums("1,A-payments,paid,EUR,$100.00"), unchecked(statement.Unreadable)},
+		"a refund is no part of a payment":     {lost, sums("1,A-payments,paid,EUR,70.00", "2,A-payments,paid,EUR,-30.00"), "repeated; " + unchecked(payments.Several)},
+		"a symbol of another currency":         {lost, sums("1,A-payments,paid,EUR,$100.00"), unchecked(payments.Unreadable)},
 		"two rows without an id may be two":    {lost, sums(",A-payments,paid,EUR,100.00", ",A-payments,paid,EUR,100.00"), "unclear"},
 		"also beside one with an id":           {lost, sums("1,A-payments,paid,EUR,100.00", ",A-payments,paid,EUR,100.00"), "unclear"},
 		"JSON has no thousands":                {pay + "125500_EUR", lines(`{"object": "1", "idempotency_key": "A-payments", "status": "paid", "amount": 1.255, "currency": "EUR"}`), "1.255 EUR"},
@@ -144,8 +145,8 @@ func TestCompare_WeighsAmountsAlikeInAnyOrderAndTwice(t *testing.T) {
 		"Stripe: payments lack refunds":        {paid + ", B refunds completed 3000_EUR", dashboard("ch_1,$A,Refunded,eur,100.00,100.00"), "the export has no rows for refunds, so more may have been refunded; compare the events or the balance report"},
 		"Stripe: payments lack captures":       {paid + ", A captures completed 6000_EUR", dashboard("ch_1,$A,Paid,eur,100.00,0.00"), "the export may have the authorized amount instead of the captured one; compare the events or the balance report"},
 		"Stripe: but none exceeds its payment": {"completed: A captures completed 16000_EUR", dashboard("ch_1,$A,Paid,eur,100.00,0.00"), "100.00 EUR"},
-		"MT940: not as instructed":             {lost, transfer940("EUR", "1000,00", "\n/OCMT/EUR100,/"), unchecked(statement.Rough)},
-		"camt: not as instructed":              {lost, entry(amt("EUR", "60"), "<AmtDtls><InstdAmt>"+amt("EUR", "100.00")+"</InstdAmt></AmtDtls>"), unchecked(statement.Rough)},
+		"MT940: not as instructed":             {lost, transfer940("EUR", "1000,00", "\n/OCMT/EUR100,/"), unchecked(payments.Rough)},
+		"camt: not as instructed":              {lost, entry(amt("EUR", "60"), "<AmtDtls><InstdAmt>"+amt("EUR", "100.00")+"</InstdAmt></AmtDtls>"), unchecked(payments.Rough)},
 		"Adyen: sent and settled are one":      {lost, accounting("P1,$A,Authorised,EUR,,,,,100.00", sent+"100.00,M1", settled+"100.00,M1"), proven},
 		"Adyen: a partial capture":             {lost, accounting("P1,$A,Authorised,EUR,,,,,100.00", sent+"60.00,M1"), "60.00 EUR"},
 		"Adyen: a wrong authorization":         {paid, accounting("P1,$A,Authorised,EUR,,,,,10.00"), "10.00 EUR"},
@@ -160,13 +161,13 @@ func TestCompare_WeighsAmountsAlikeInAnyOrderAndTwice(t *testing.T) {
 		"Adyen: half a peso":                   {pay + "1050_CLP", accounting("P1,$A,SentForSettle,CLP,1050.50"), "1050.5 CLP"},
 		"Adyen: rupiahs without":               {pay + "1500000_IDR", accounting("P1,$A,SentForSettle,IDR,15000"), proven},
 		"Adyen: the main amount":               {lost, mainOnly(sent+"100.00", "P1,$A,Settled,EUR,97.10"), proven},
-		"Adyen: may be net when settled":       {lost, mainOnly("P1,$A,Settled,EUR,97.10"), unchecked(statement.Rough)},
+		"Adyen: may be net when settled":       {lost, mainOnly("P1,$A,Settled,EUR,97.10"), unchecked(payments.Rough)},
 		"Adyen: gross, not net":                {lost, settlement("P1,$A,Settled,EUR,100.00,,M1,,97.10"), proven},
 		"Adyen: refunds have their own":        {paid + "; unresolved: B refunds unknown 500_EUR", settlement("P1,$A,Settled,EUR,100.00,,M1", "P1,$A,Refunded,EUR,,5.00,R1,$B"), proven},
 		"Adyen: refunds add up":                {"unresolved: B refunds unknown 500_EUR", settlement("P1,,Refunded,EUR,0.00,2.00,R1,$B", "P2,,Refunded,EUR,,3.00,R2,$B"), proven},
 		"Adyen: a refund of too much":          {"unresolved: B refunds unknown 500_EUR", settlement("P1,$A,Refunded,EUR,,50.00,R1,$B"), "50.00 EUR"},
 		"Adyen: a refund is no payment":        {paid, settlement("P1,$A,Refunded,EUR,,5.00,R1"), ""},
-		"Adyen: calls that share one":          {paid + ", A transfers completed 500_EUR", settlement("P1,$A,Settled,EUR,100.00", "P2,$A,Settled,EUR,5.00"), string(statement.Several) + "; unclear"},
+		"Adyen: calls that share one":          {paid + ", A transfers completed 500_EUR", settlement("P1,$A,Settled,EUR,100.00", "P2,$A,Settled,EUR,5.00"), string(payments.Several) + "; unclear"},
 		"Stripe: cents":                        {lost, received(10000, "eur"), proven},
 		"Stripe: yen":                          {pay + "500_JPY", received(500, "jpy"), proven},
 		"Stripe: krónur times 100":             {pay + "500_ISK", received(500, "isk"), "5 ISK"},
@@ -181,27 +182,27 @@ func TestCompare_WeighsAmountsAlikeInAnyOrderAndTwice(t *testing.T) {
 		"Stripe: gross":                        {lost, balance("t1,$A,charge,ch_1,eur,100.00,,,97.10"), proven},
 		"Stripe: the uncaptured rest":          {lost, balance("t1,$A,charge,ch_1,eur,100.00", "t2,,partial_capture_reversal,ch_1,eur,-40.00"), "60.00 EUR"},
 		"Stripe: what the customer paid":       {lost, balance("t1,$A,charge,ch_1,usd,108.00,eur,100.00"), proven},
-		"Stripe: only the balance's":           {lost, balance("t1,$A,charge,ch_1,usd,108.00"), unchecked(statement.Converted)},
+		"Stripe: only the balance's":           {lost, balance("t1,$A,charge,ch_1,usd,108.00"), unchecked(payments.Converted)},
 		"PayPal: gross with thousands":         {pay + "101250_EUR", export{head: activity().head, rows: []string{"X1" + website + `EUR,"1.012,50","990,00",`}}, proven},
 		"PayPal: thousands of yen":             {pay + "1000_JPY", export{head: activity().head, rows: []string{"X1" + website + `JPY,"1,000",,`}}, proven},
 		"PayPal: captures add up":              {lost, activity("X0,$A,General Authorization,Completed,EUR,100.00", "X1"+website+"EUR,40.00", "X2"+website+"EUR,60.00"), proven},
 		"PayPal: or fall short":                {lost, activity("X1"+website+"EUR,40.00", "X2"+website+"EUR,50.00"), "90.00 EUR; repeated"},
 		"PayPal: a conversion is no part":      {lost, activity("X1"+website+"EUR,-100.00", "X2,$A,General Currency Conversion,Completed,USD,108.00,,X1"), proven},
 		"PayPal: hundredths":                   {lost, paypalSettled("10000", "EUR"), proven},
-		"PayPal: hundredths of yen, or not":    {pay + "100_JPY", paypalSettled("100", "JPY"), unchecked(statement.Rough)},
+		"PayPal: hundredths of yen, or not":    {pay + "100_JPY", paypalSettled("100", "JPY"), unchecked(payments.Rough)},
 		"MT940":                                {lost, transfer940("EUR", "100,", ""), proven},
 		"MT940: no thousands":                  {pay + "1250_KWD", transfer940("KWD", "1,250", ""), proven},
 		"MT940: too little":                    {lost, transfer940("EUR", "10,00", ""), "10.00 EUR"},
 		"MT940: as instructed":                 {lost, transfer940("CHF", "94,20", "\n/OCMT/EUR100,/"), proven},
-		"MT940: converted":                     {lost, transfer940("CHF", "94,20", ""), unchecked(statement.Converted)},
+		"MT940: converted":                     {lost, transfer940("CHF", "94,20", ""), unchecked(payments.Converted)},
 		"MT940: not converted":                 {lost, transfer940("CHF", "100,00", ""), "100.00 CHF"},
-		"MT940: with charges":                  {lost, transfer940("EUR", "100,50", "\n/CHGS/EUR0,50/"), unchecked(statement.Rough)},
+		"MT940: with charges":                  {lost, transfer940("EUR", "100,50", "\n/CHGS/EUR0,50/"), unchecked(payments.Rough)},
 		"camt: of the entry":                   {lost, entry(amt("EUR", "100"), ""), proven},
 		"camt: too much":                       {lost, entry(amt("EUR", "100.10"), ""), "100.10 EUR"},
 		"camt: as instructed":                  {lost, entry(amt("CHF", "94.2"), "<AmtDtls><InstdAmt>"+amt("EUR", "100.00")+"</InstdAmt></AmtDtls>"), proven},
-		"camt: with charges":                   {lost, entry(amt("EUR", "100.50"), "<Chrgs><Rcrd>"+amt("EUR", "0.50")+"</Rcrd></Chrgs>"), unchecked(statement.Rough)},
+		"camt: with charges":                   {lost, entry(amt("EUR", "100.50"), "<Chrgs><Rcrd>"+amt("EUR", "0.50")+"</Rcrd></Chrgs>"), unchecked(payments.Rough)},
 		"camt: of each in a batch":             {lost + ", B payments unknown 500_EUR", entry(amt("EUR", "105"), amt("EUR", "100"), "<AmtDtls><TxAmt>"+amt("EUR", "5")+"</TxAmt></AmtDtls>"), proven},
-		"camt: not the sum of a batch":         {lost, entry(amt("EUR", "100"), "", ""), unchecked(statement.NoAmount)},
+		"camt: not the sum of a batch":         {lost, entry(amt("EUR", "100"), "", ""), unchecked(payments.NoAmount)},
 	} {
 		t.Run(fact, func(t *testing.T) {
 			t.Parallel()

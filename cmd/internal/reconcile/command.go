@@ -17,6 +17,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/statement"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/money/currency"
+	"github.com/oncebox/oncebox/internal/repair/payments"
 	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/store"
 )
@@ -32,11 +33,11 @@ type reconcileView struct {
 	Compared int `json:"compared"`
 	Unknown  int `json:"unknown"`
 	// Amounts counts calls whose stated amount was compared. Unchecked counts the others that have an effect, by reason.
-	Amounts   int                        `json:"amounts_compared"`
-	Unchecked map[statement.Obstacle]int `json:"amounts_unchecked,omitempty"`
-	Counts    map[Verdict]int            `json:"counts"`
-	Advice    map[Verdict]string         `json:"advice"`
-	Found     []divergenceView           `json:"found"`
+	Amounts   int                       `json:"amounts_compared"`
+	Unchecked map[payments.Obstacle]int `json:"amounts_unchecked,omitempty"`
+	Counts    map[Verdict]int           `json:"counts"`
+	Advice    map[Verdict]string        `json:"advice"`
+	Found     []divergenceView          `json:"found"`
 	// Held counts the records of that verdict by reason. Unexplained are some of the objects that no record explains after a restore.
 	Held        map[string]int `json:"held,omitempty"`
 	Unexplained []string       `json:"unexplained,omitempty"`

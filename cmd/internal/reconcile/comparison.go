@@ -7,8 +7,8 @@ import (
 	"time"
 	"unique"
 
-	"github.com/oncebox/oncebox/cmd/internal/statement"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/repair/payments"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -31,7 +31,7 @@ type Comparison struct {
 	Indistinct int
 	// Weighed counts calls whose amount was compared, and Unweighed those for which the export does not tell it.
 	Weighed   int
-	Unweighed map[statement.Obstacle]int
+	Unweighed map[payments.Obstacle]int
 
 	undone []undone
 }
@@ -123,18 +123,18 @@ func (c *Comparison) judge(record store.RecordState, latest *call, sum tally) (v
 	// expected is whether the export should show the call as done.
 	expected := completed && latest.Generation == r.Generation && !latest.Fate().Harmless() &&
 		r.CompletedAt.Before(c.Until) && !latest.FirstAt.Before(c.Since)
-	good := sum.has(statement.Done, statement.Unsaid)
-	reversed := sum.has(statement.Refunded, statement.Reversed)
-	declined := expected && len(latest.effects) > 0 && !good && !reversed && !sum.has(statement.Pending, statement.Authorized, statement.Unclear)
-	if completed && sum.given == 1 && sum.paid == 0 && !sum.has(statement.Reversed) && len(latest.undoings) > 0 && (reversed || declined) {
+	good := sum.has(payments.Done, payments.Unsaid)
+	reversed := sum.has(payments.Refunded, payments.Reversed)
+	declined := expected && len(latest.effects) > 0 && !good && !reversed && !sum.has(payments.Pending, payments.Authorized, payments.Unclear)
+	if completed && sum.given == 1 && sum.paid == 0 && !sum.has(payments.Reversed) && len(latest.undoings) > 0 && (reversed || declined) {
 		c.postpone(record, latest, reversed)
 		reversed, declined = false, false
 	}
-	unpaid := sum.has(statement.Pending) || sum.has(statement.Authorized) && (!completed || latest.purpose == captures)
+	unpaid := sum.has(payments.Pending) || sum.has(payments.Authorized) && (!completed || latest.purpose == captures)
 	// An object that moves no money, such as an invoice, proves that the call arrived, but not that it was paid.
-	money := slices.ContainsFunc(sum.effects, func(one effect) bool { return one.kind != statement.Other })
+	money := slices.ContainsFunc(sum.effects, func(one effect) bool { return one.kind != payments.Other })
 	doubtful := good && !completed && latest.purpose != prepares && !latest.Fate().Harmless() && (!money || latest.indistinct || !latest.own && !latest.tookEffect())
-	unclear := doubtful || sum.capturedAgain || sum.has(statement.Unclear)
+	unclear := doubtful || sum.capturedAgain || sum.has(payments.Unclear)
 	unrecorded := good && money && !unclear && !reversed && (!completed || latest.Fate().Harmless())
 	c.countWeighing(sum.amount)
 
@@ -161,7 +161,7 @@ func (c *Comparison) countWeighing(one weighing) {
 	switch {
 	case one.obstacle != "":
 		if c.Unweighed == nil {
-			c.Unweighed = make(map[statement.Obstacle]int)
+			c.Unweighed = make(map[payments.Obstacle]int)
 		}
 		c.Unweighed[one.obstacle]++
 	case one.made():

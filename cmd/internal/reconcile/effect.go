@@ -5,14 +5,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/oncebox/oncebox/cmd/internal/statement"
+	"github.com/oncebox/oncebox/internal/repair/payments"
 )
 
 // effect is a payment or refund, merged from all its rows.
 type effect struct {
 	object string
-	kind   statement.Kind
-	state  statement.State
+	kind   payments.Kind
+	state  payments.State
 	rows   []*row // those by which it was found
 }
 
@@ -25,12 +25,12 @@ func (e *Export) effects(rows []*row) []effect {
 	all = joined(all)
 	for i := range all {
 		one := &all[i]
-		declined := slices.ContainsFunc(one.rows, func(its *row) bool { return its.state == statement.Declined })
-		if one.kind == statement.Any && one.object != "" && one.state == statement.Done && declined {
-			one.state = statement.Unclear // it may have failed first, or last
+		declined := slices.ContainsFunc(one.rows, func(its *row) bool { return its.state == payments.Declined })
+		if one.kind == payments.Any && one.object != "" && one.state == payments.Done && declined {
+			one.state = payments.Unclear // it may have failed first, or last
 		}
 		// Rows that follow a declined attempt belong to another attempt.
-		if one.rows[0].linked() && one.state != statement.Declined {
+		if one.rows[0].linked() && one.state != payments.Declined {
 			one.state = max(one.state, e.stateOf(one.object))
 		}
 	}
@@ -39,7 +39,7 @@ func (e *Export) effects(rows []*row) []effect {
 
 // stateOf returns the greatest state in the rows of an object. It remembers that of one with many rows, which each of
 // them may ask for.
-func (e *Export) stateOf(object string) statement.State {
+func (e *Export) stateOf(object string) payments.State {
 	const many = 16
 	state, remembered := e.states[object]
 	if remembered {
@@ -71,7 +71,7 @@ func joined(all []effect) []effect {
 
 // rowsOf returns the rows of a key or reference, and notes that they are ours.
 func (e *Export) rowsOf(name string) (rows []*row) {
-	for one := range e.find(byName, statement.Name(name)) {
+	for one := range e.find(byName, payments.Name(name)) {
 		one.marks |= known
 		rows = append(rows, one)
 	}
@@ -80,7 +80,7 @@ func (e *Export) rowsOf(name string) (rows []*row) {
 
 // refundsOf returns the refunds of a payment.
 func (e *Export) refundsOf(payment effect) []effect {
-	if payment.kind != statement.Payment {
+	if payment.kind != payments.Payment {
 		return nil
 	}
 	return e.effects(slices.Collect(e.find(byPayment, payment.object)))
@@ -88,7 +88,7 @@ func (e *Export) refundsOf(payment effect) []effect {
 
 // stands reports whether the effect has moved money, or still may.
 func (f effect) stands() bool {
-	return f.state != statement.Declined && f.state != statement.Cancelled && f.state != statement.Reversed
+	return f.state != payments.Declined && f.state != payments.Cancelled && f.state != payments.Reversed
 }
 
 // isWanted reports whether a call of ours has caused the refund of a row, or undone its payment.

@@ -3,8 +3,8 @@ package reconcile
 import (
 	"slices"
 
-	"github.com/oncebox/oncebox/cmd/internal/statement"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/repair/payments"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -53,14 +53,14 @@ func (e *Export) gather(c *call, all []call) {
 		}
 		byReference = joined(byReference)
 	}
-	rivals, kindless := 0, slices.ContainsFunc(byReference, func(one effect) bool { return one.kind == statement.Any })
+	rivals, kindless := 0, slices.ContainsFunc(byReference, func(one effect) bool { return one.kind == payments.Any })
 	for _, other := range sharers {
 		if kindless || other == c.purpose {
 			rivals++
 		}
 	}
 	c.see(byKey, true)
-	c.own = slices.ContainsFunc(c.effects, func(one effect) bool { return one.kind != statement.Other })
+	c.own = slices.ContainsFunc(c.effects, func(one effect) bool { return one.kind != payments.Other })
 	// A refund that carries its payment's reference need not come from this call.
 	shared := rivals > 0 || c.purpose.undoes() && len(sharers) > 0
 	switch {
@@ -100,7 +100,7 @@ func mayBeSeveral(effects []effect) bool {
 	paid, nameless := make(map[*row]bool), false
 	for _, one := range effects {
 		for _, its := range one.rows {
-			if one.kind != statement.Other && one.kind == effects[0].kind && (its.state == statement.Done || its.state == statement.Unsaid) {
+			if one.kind != payments.Other && one.kind == effects[0].kind && (its.state == payments.Done || its.state == payments.Unsaid) {
 				paid[its], nameless = true, nameless || one.object == ""
 			}
 		}
@@ -112,15 +112,15 @@ func mayBeSeveral(effects []effect) bool {
 // an ID next to one with an ID and at least the same state.
 func essential(effects []effect) []effect {
 	var money, refund bool
-	var furthest statement.State
+	var furthest payments.State
 	for _, one := range effects {
-		money, refund = money || one.kind != statement.Other, refund || one.kind == statement.Refund
+		money, refund = money || one.kind != payments.Other, refund || one.kind == payments.Refund
 		if one.object != "" {
 			furthest = max(furthest, one.state)
 		}
 	}
 	return slices.DeleteFunc(effects, func(one effect) bool {
-		return one.kind == statement.Other && money || one.kind == statement.Payment && refund || one.object == "" && one.state <= furthest
+		return one.kind == payments.Other && money || one.kind == payments.Payment && refund || one.object == "" && one.state <= furthest
 	})
 }
 
@@ -129,18 +129,18 @@ func essential(effects []effect) []effect {
 func (e *Export) noteUndoings(c *call, byReference []effect) {
 	var refunds []effect
 	for i := range c.effects {
-		if one := &c.effects[i]; one.state >= statement.Authorized {
+		if one := &c.effects[i]; one.state >= payments.Authorized {
 			its := slices.DeleteFunc(e.refundsOf(*one), func(refund effect) bool { return !refund.stands() })
 			if len(its) > 0 {
-				one.state, refunds = max(one.state, statement.Refunded), append(refunds, its...)
-			} else if one.state == statement.Refunded || one.state == statement.Cancelled {
+				one.state, refunds = max(one.state, payments.Refunded), append(refunds, its...)
+			} else if one.state == payments.Refunded || one.state == payments.Cancelled {
 				c.undoings = append(c.undoings, slices.MaxFunc(one.rows, func(a, b *row) int { return int(a.state) - int(b.state) }))
 			}
 		}
 	}
 	placed := len(refunds)+len(c.undoings) > 0
 	for _, one := range byReference {
-		if one.kind == statement.Refund && one.stands() {
+		if one.kind == payments.Refund && one.stands() {
 			refunds = append(refunds, one)
 		}
 	}
@@ -148,15 +148,15 @@ func (e *Export) noteUndoings(c *call, byReference []effect) {
 		return
 	}
 	if len(c.effects) == 0 { // the payment itself is older than the export
-		c.effects = []effect{{object: refunds[0].object, kind: statement.Payment, state: statement.Refunded, rows: refunds[0].rows}}
+		c.effects = []effect{{object: refunds[0].object, kind: payments.Payment, state: payments.Refunded, rows: refunds[0].rows}}
 	}
 	c.undoings = nil
 	for _, one := range joined(refunds) {
 		c.undoings = append(c.undoings, one.rows[0])
 	}
 	for i := range c.effects {
-		if one := &c.effects[i]; !placed && one.state == statement.Done {
-			one.state = statement.Refunded
+		if one := &c.effects[i]; !placed && one.state == payments.Done {
+			one.state = payments.Refunded
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/oncebox/oncebox/cmd/internal/statement"
+	"github.com/oncebox/oncebox/internal/repair/payments"
 )
 
 // Limits of an export, which is held in memory: 12 bytes and the id for each row, 32 for its amount, and 16 for each of
@@ -23,17 +24,17 @@ const (
 
 // Export is a statement whose rows can be looked up. It holds keys as digests only.
 type Export struct {
-	statement.Summary
+	payments.Summary
 	// Unsaid counts payments without a status, Nameless those with neither key nor reference.
 	Unsaid, Nameless int
 
 	rows    []row
-	amounts pieces[statement.Amount]
+	amounts pieces[payments.Amount]
 	// objects are the ids, end to end. They and the index are in pieces, so that growing copies little.
 	objects [][]byte
 	index   [256][]link // by the first byte of the digest, sorted
 	links   int
-	states  map[string]statement.State // see stateOf
+	states  map[string]payments.State // see stateOf
 }
 
 // pieceBytes is the size of a piece of ids.
@@ -43,8 +44,8 @@ type row struct {
 	object uint32 // where its id begins
 	number uint32 // its position
 	length uint8
-	kind   statement.Kind
-	state  statement.State
+	kind   payments.Kind
+	state  payments.State
 	marks  mark
 }
 
@@ -81,9 +82,9 @@ func compareLinks(a, b link) int { return bytes.Compare(a.digest[:], b.digest[:]
 // Load reads a statement. It returns the errors of [statement.Read] and ctx, or an error if the statement exceeds
 // [MaxRows] or [MaxNames].
 func Load(ctx context.Context, from io.Reader, columns statement.Columns) (e *Export, err error) {
-	e = &Export{states: make(map[string]statement.State)}
-	var tried pieces[statement.Try]
-	e.Summary, err = statement.Read(from, columns, func(one statement.Row) error {
+	e = &Export{states: make(map[string]payments.State)}
+	var tried pieces[payments.Try]
+	e.Summary, err = statement.Read(from, columns, func(one payments.Row) error {
 		if len(e.rows) == MaxRows || e.links > MaxNames {
 			return fmt.Errorf("it has more than %d rows, or %d keys, references and ids: export a shorter time", MaxRows, MaxNames)
 		}
@@ -102,7 +103,7 @@ func Load(ctx context.Context, from io.Reader, columns statement.Columns) (e *Ex
 	return e, nil
 }
 
-func (e *Export) add(one statement.Row) {
+func (e *Export) add(one payments.Row) {
 	if len(e.objects) == 0 || len(e.objects[len(e.objects)-1])+len(one.Object) >= pieceBytes {
 		e.objects = append(e.objects, make([]byte, 0, pieceBytes))
 	}
@@ -112,7 +113,7 @@ func (e *Export) add(one statement.Row) {
 		kind: one.Kind, state: one.State,
 	}
 	e.objects[last] = append(e.objects[last], one.Object...)
-	key := statement.Name(one.Key)
+	key := payments.Name(one.Key)
 	if !slices.Contains(one.References, key) {
 		e.link(byName, key)
 	}
@@ -124,11 +125,11 @@ func (e *Export) add(one statement.Row) {
 	}
 	e.link(byPayment, one.Payment)
 	switch {
-	case one.Kind == statement.Other:
+	case one.Kind == payments.Other:
 	case key == "" && len(one.References) == 0:
 		e.Nameless++
 	default:
-		if added.marks = named; one.State == statement.Unsaid {
+		if added.marks = named; one.State == payments.Unsaid {
 			e.Unsaid++
 		}
 	}
@@ -137,7 +138,7 @@ func (e *Export) add(one statement.Row) {
 
 // linked reports whether all rows with its id are about the same thing.
 func (r row) linked() bool {
-	return r.length > 0 && (r.kind == statement.Payment || r.kind == statement.Refund)
+	return r.length > 0 && (r.kind == payments.Payment || r.kind == payments.Refund)
 }
 
 // link indexes the next row under text.
@@ -189,7 +190,7 @@ func (e *Export) ObjectsAmong(texts map[string]bool) map[string]bool {
 func (e *Export) markExplained(ids map[string]bool) {
 	for id := range ids {
 		for one := range e.find(byObject, id) {
-			if one.kind == statement.Refund {
+			if one.kind == payments.Refund {
 				one.marks |= wanted
 			}
 		}
@@ -203,7 +204,7 @@ func (e *Export) Matched() (ours, others int) {
 		switch {
 		case one.marks&known != 0:
 			ours++
-		case one.marks&named != 0 && one.state != statement.Declined:
+		case one.marks&named != 0 && one.state != payments.Declined:
 			others++
 		}
 	}

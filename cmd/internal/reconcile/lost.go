@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/oncebox/oncebox/cmd/internal/statement"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/money/operations"
+	"github.com/oncebox/oncebox/internal/repair/payments"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -167,8 +167,8 @@ func (c *Comparison) lostKey(intent provider.Intent, at site) string {
 // fits reports whether the rows of a reference are those of a refund, or of a payment, as asked. A refund may bear the reference of its payment.
 func (e *Export) fits(reference string, undoes bool) bool {
 	rows := e.rowsOf(reference)
-	pays := slices.ContainsFunc(rows, func(one *row) bool { return one.kind == statement.Payment })
-	refunds := slices.ContainsFunc(rows, func(one *row) bool { return one.kind == statement.Refund })
+	pays := slices.ContainsFunc(rows, func(one *row) bool { return one.kind == payments.Payment })
+	refunds := slices.ContainsFunc(rows, func(one *row) bool { return one.kind == payments.Refund })
 	return len(rows) > 0 && (undoes == (refunds && !pays) || !pays && !refunds)
 }
 
@@ -186,9 +186,9 @@ func (e *Export) unexplained(explained map[string]bool) (left unexplained) {
 		one := &e.rows[i]
 		object := e.objectOf(one)
 		switch {
-		case one.kind == statement.Other, one.state == statement.Declined, object != "" && (seen[object] || explained[object]):
+		case one.kind == payments.Other, one.state == payments.Declined, object != "" && (seen[object] || explained[object]):
 			continue
-		case !e.isKnown(one) && one.kind != statement.Refund && (one.kind != statement.Any || one.state != statement.Refunded):
+		case !e.isKnown(one) && one.kind != payments.Refund && (one.kind != payments.Any || one.state != payments.Refunded):
 			left.payments++
 		case !e.isUndoingExplained(one):
 			left.refunds++
@@ -216,7 +216,7 @@ func (e *Export) isKnown(one *row) bool {
 
 // isUndoingExplained reports whether a row gives no money back, or a call of ours has done that.
 func (e *Export) isUndoingExplained(one *row) bool {
-	if one.kind != statement.Refund && one.state != statement.Refunded && one.state != statement.Cancelled || e.isWanted(one) {
+	if one.kind != payments.Refund && one.state != payments.Refunded && one.state != payments.Cancelled || e.isWanted(one) {
 		return true
 	}
 	refunds := e.refundsOf(effect{object: e.objectOf(one), kind: one.kind})

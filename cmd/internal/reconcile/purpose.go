@@ -1,8 +1,8 @@
 package reconcile
 
 import (
-	"github.com/oncebox/oncebox/cmd/internal/statement"
 	"github.com/oncebox/oncebox/internal/money/operations"
+	"github.com/oncebox/oncebox/internal/repair/payments"
 )
 
 // purpose is what a call does, with what that means for its evidence.
@@ -32,24 +32,24 @@ func (p purpose) undoes() bool { return p == refunds || p == cancels }
 
 // sees interprets an effect for a call with this purpose. It returns Done for the intended effect, and zero for an
 // irrelevant one. alone is set if only this call can have caused the effect.
-func (p purpose) sees(one effect, alone bool) statement.State {
-	givenBack := one.state == statement.Refunded || one.state == statement.Cancelled
+func (p purpose) sees(one effect, alone bool) payments.State {
+	givenBack := one.state == payments.Refunded || one.state == payments.Cancelled
 	switch {
-	case p.takes() && one.kind == statement.Refund, p == prepares && !alone:
+	case p.takes() && one.kind == payments.Refund, p == prepares && !alone:
 		return 0
-	case p == prepares && one.kind == statement.Other:
-		return statement.Done
-	case !p.undoes(), one.kind == statement.Other:
+	case p == prepares && one.kind == payments.Other:
+		return payments.Done
+	case !p.undoes(), one.kind == payments.Other:
 		return one.state
-	case one.kind == statement.Refund, one.kind == statement.Any && alone:
-		if one.state == statement.Refunded || p == cancels && givenBack {
-			return statement.Done
+	case one.kind == payments.Refund, one.kind == payments.Any && alone:
+		if one.state == payments.Refunded || p == cancels && givenBack {
+			return payments.Done
 		}
 		return one.state
-	case one.state == statement.Cancelled:
-		return statement.Done
+	case one.state == payments.Cancelled:
+		return payments.Done
 	case givenBack: // a payment says so while its refund may still fail
-		return statement.Unsaid
+		return payments.Unsaid
 	}
 	return 0
 }

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
-	"github.com/oncebox/oncebox/cmd/internal/statement"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/repair/payments"
 	"github.com/oncebox/oncebox/internal/sagas/ending"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
@@ -239,7 +239,7 @@ func (r *reconciliation) wasUndoneByUs(one *held) bool {
 	rows := append(r.Export.rowsOf(one.found[0].Key), r.Export.rowsOf(one.found[0].Reference)...)
 	for _, its := range r.Export.effects(rows) {
 		refunds := r.Export.refundsOf(its)
-		if its.kind != statement.Refund && (its.state == statement.Reversed || len(refunds) == 0 ||
+		if its.kind != payments.Refund && (its.state == payments.Reversed || len(refunds) == 0 ||
 			slices.ContainsFunc(refunds, func(refund effect) bool { return refund.stands() && !r.Export.isWanted(refund.rows[0]) })) {
 			return false
 		}

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/oncebox/oncebox/cmd/internal/statement"
+	"github.com/oncebox/oncebox/internal/repair/payments"
 )
 
 // tally is the effects of a call in all of its generations.
@@ -30,23 +30,23 @@ func (c *Comparison) tally(generations, all []call) (sum tally) {
 		paidBefore = sum.paid > 0
 		c.Export.gather(one, all)
 		if i < len(generations)-1 { // of a former generation only money counts
-			one.effects = slices.DeleteFunc(one.effects, func(its effect) bool { return its.kind == statement.Other })
+			one.effects = slices.DeleteFunc(one.effects, func(its effect) bool { return its.kind == payments.Other })
 		}
 		var paid []effect
 		for _, its := range one.effects {
-			if its.object == "" && its.kind == statement.Any {
+			if its.object == "" && its.kind == payments.Any {
 				c.Indistinct += len(its.rows) - 1
 			}
-			if counted[its.object] || its.kind == statement.Other {
+			if counted[its.object] || its.kind == payments.Other {
 				continue
 			}
 			switch its.state {
-			case statement.Unsaid, statement.Authorized, statement.Done:
+			case payments.Unsaid, payments.Authorized, payments.Done:
 				paid, counted[its.object] = append(paid, its), its.object != ""
-			case statement.Refunded, statement.Cancelled:
+			case payments.Refunded, payments.Cancelled:
 				sum.given, counted[its.object] = sum.given+1, its.object != ""
-			case statement.Reversed:
-				if its.kind == statement.Any {
+			case payments.Reversed:
+				if its.kind == payments.Any {
 					sum.returns++
 				}
 			}
@@ -63,10 +63,10 @@ func (c *Comparison) tally(generations, all []call) (sum tally) {
 	excused := sum.given == 1 && sum.paid == 0 && latest.undoneOnPurpose(all)
 	for i := len(sum.effects) - len(latest.effects); i < len(sum.effects); i++ {
 		one := &sum.effects[i]
-		if excused && (one.state == statement.Refunded || one.state == statement.Cancelled) {
-			one.state = statement.Done
+		if excused && (one.state == payments.Refunded || one.state == payments.Cancelled) {
+			one.state = payments.Done
 		}
-		sum.done = sum.done || one.state == statement.Done
+		sum.done = sum.done || one.state == payments.Done
 	}
 	if !c.IgnoreAmounts {
 		sum.amount = c.Export.weigh(latest, sum.effects[len(sum.effects)-len(latest.effects):], all)
@@ -79,16 +79,16 @@ func (c *Comparison) tally(generations, all []call) (sum tally) {
 }
 
 // has reports whether an effect is in any of the states.
-func (t tally) has(states ...statement.State) bool {
+func (t tally) has(states ...payments.State) bool {
 	return slices.ContainsFunc(t.effects, func(one effect) bool { return slices.Contains(states, one.state) })
 }
 
 // objects returns the ids, without those of declined tries if there are others.
 func (t tally) objects() []string {
-	others := slices.ContainsFunc(t.effects, func(one effect) bool { return one.state != statement.Declined })
+	others := slices.ContainsFunc(t.effects, func(one effect) bool { return one.state != payments.Declined })
 	ids := []string{}
 	for _, one := range t.effects {
-		if len(ids) < MaxObjects && (!others || one.state != statement.Declined) && !slices.Contains(ids, one.object) {
+		if len(ids) < MaxObjects && (!others || one.state != payments.Declined) && !slices.Contains(ids, one.object) {
 			ids = append(ids, cmp.Or(one.object, "?"))
 		}
 	}

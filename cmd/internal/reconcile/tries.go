@@ -1,13 +1,13 @@
 package reconcile
 
-import "github.com/oncebox/oncebox/cmd/internal/statement"
+import "github.com/oncebox/oncebox/internal/repair/payments"
 
 // maxTries bounds the rows of one object that are weighed against a failure. With more, the failure holds.
 const maxTries = 200
 
 // weighFailures corrects the state of each failed capture or refund that was tried again.
-func (e *Export) weighFailures(tried pieces[statement.Try]) {
-	var all []statement.Try
+func (e *Export) weighFailures(tried pieces[payments.Try]) {
+	var all []payments.Try
 	for number := range e.rows {
 		failure, one := tried.of(number), &e.rows[number]
 		if !failure.Failed() || !one.linked() {
@@ -20,7 +20,7 @@ func (e *Export) weighFailures(tried pieces[statement.Try]) {
 			}
 		}
 		if len(all) <= maxTries {
-			one.state = statement.Outcome(failure, all)
+			one.state = payments.Outcome(failure, all)
 		}
 	}
 }

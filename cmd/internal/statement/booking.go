@@ -5,6 +5,8 @@ import (
 	"encoding/hex"
 	"strconv"
 	"strings"
+
+	"github.com/oncebox/oncebox/internal/repair/payments"
 )
 
 const batchGap = "a batch is booked as one sum, without its transfers: take the bank's camt.054, or have them booked singly (BtchBookg false)"
@@ -19,16 +21,16 @@ type booking struct {
 }
 
 // state is zero for a fee, which may bear the key of its transfer.
-func (b booking) state() State {
+func (b booking) state() payments.State {
 	switch {
 	case b.returned:
-		return Reversed
+		return payments.Reversed
 	case b.fee:
 		return 0
 	case b.credit != b.collected: // a return that is not marked, or the other side of a transfer between own accounts
-		return Unclear
+		return payments.Unclear
 	}
-	return Done
+	return payments.Done
 }
 
 // placeID is the id of a transaction that has none of its own: the name of its statement, its position there, and a

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"golang.org/x/text/encoding/unicode"
+
+	"github.com/oncebox/oncebox/internal/repair/payments"
 )
 
 // Limits of the nesting depth and of an element's name. camt needs less than half of each.
@@ -178,7 +180,7 @@ func (c *camtReader) note(parent, name string) {
 	case "Ntry/Sts", "Sts/Cd":
 		facts.status = cmp.Or(facts.status, fold(value()))
 	case "Ntry/RvslInd":
-		facts.returned = facts.returned || truths.of(value()).state != Declined
+		facts.returned = facts.returned || truths.of(value()).state != payments.Declined
 	case "TxDtls/RtrInf":
 		facts.returned = true
 	case "Fmly/Cd":
@@ -258,7 +260,7 @@ func (c *camtReader) book(facts camtFacts) error {
 	if facts.credit = facts.direction == "crdt"; !facts.credit && facts.direction != "dbit" {
 		return errors.New("an entry does not say by CdtDbtInd whether it is a debit: download the file again")
 	}
-	row := Row{Key: cmp.Or(facts.key, facts.uetr), Object: facts.id, State: facts.state(), Amount: c.moneyOf(facts)}
+	row := payments.Row{Key: cmp.Or(facts.key, facts.uetr), Object: facts.id, State: facts.state(), Amount: c.moneyOf(facts)}
 	if row.Object == "" {
 		s := c.statement
 		row.Object = placeID(s.id, s.entries, s.account, s.currency, s.number, s.page, s.opening, facts.ref, facts.date, facts.direction, facts.amount)
@@ -267,13 +269,13 @@ func (c *camtReader) book(facts camtFacts) error {
 		row.Object += "/" + strconv.Itoa(facts.position)
 	}
 	switch {
-	case row.State != Done, facts.status == "book":
+	case row.State != payments.Done, facts.status == "book":
 	case facts.status == "pdng", facts.status == "futr", facts.status == "info":
-		row.State = Pending
+		row.State = payments.Pending
 	default:
-		row.State = Unclear
+		row.State = payments.Unclear
 	}
-	row.refer(strings.Join(facts.text, " "))
-	row.refer(strings.Join(facts.text, ""))
+	row.Refer(strings.Join(facts.text, " "))
+	row.Refer(strings.Join(facts.text, ""))
 	return c.emit(row)
 }

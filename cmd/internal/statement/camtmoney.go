@@ -3,12 +3,14 @@ package statement
 import (
 	"cmp"
 	"encoding/xml"
+
+	"github.com/oncebox/oncebox/internal/repair/payments"
 )
 
 // camtMoney is the amounts of an entry or a transaction.
 type camtMoney struct {
 	// instructed is what the payer has ordered, moved what the banks have exchanged, and booked what the account shows.
-	instructed, moved, booked Amount
+	instructed, moved, booked payments.Amount
 	charged                   bool
 }
 
@@ -46,12 +48,12 @@ func (c *camtReader) noteMoney(parent, name string) {
 
 // moneyOf returns the amount that is nearest to the payer's order. Those of an entry count only for its sole
 // transaction.
-func (c *camtReader) moneyOf(facts camtFacts) Amount {
+func (c *camtReader) moneyOf(facts camtFacts) payments.Amount {
 	own, entry := facts.money, c.entry.money
 	if c.details > 1 || c.announced > 1 {
 		entry = camtMoney{}
 		if c.details == 0 {
-			return Amount{}
+			return payments.Amount{}
 		}
 	}
 	later := cmp.Or(own.moved, own.booked, entry.moved, entry.booked)

@@ -16,13 +16,14 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/statement"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/repair/payments"
 )
 
 // holds checks what is true of any input: it is read alike in pieces, no error quotes it, and its rows are well-formed.
-func holds(t *testing.T, text string) (rows []statement.Row, summary statement.Summary, read bool) {
+func holds(t *testing.T, text string) (rows []payments.Row, summary payments.Summary, read bool) {
 	rows, summary, err := rowsOf(text, statement.Columns{})
-	var again []statement.Row
-	_, other := statement.Read(iotest.HalfReader(strings.NewReader(text)), statement.Columns{}, func(row statement.Row) error {
+	var again []payments.Row
+	_, other := statement.Read(iotest.HalfReader(strings.NewReader(text)), statement.Columns{}, func(row payments.Row) error {
 		again = append(again, row)
 		return nil
 	})
@@ -33,12 +34,12 @@ func holds(t *testing.T, text string) (rows []statement.Row, summary statement.S
 	}
 	require.Equal(t, rows, again)
 	require.Len(t, rows, summary.Rows)
-	var all []statement.Amount
+	var all []payments.Amount
 	for _, row := range rows {
 		require.NotZero(t, row.State)
-		require.LessOrEqual(t, len(row.Object), statement.MaxObjectBytes)
+		require.LessOrEqual(t, len(row.Object), payments.MaxObjectBytes)
 		for _, reference := range row.References {
-			require.Equal(t, statement.Name(reference), reference)
+			require.Equal(t, payments.Name(reference), reference)
 		}
 		all = append(all, row.Amount)
 	}
@@ -65,8 +66,8 @@ func says(t *testing.T, text string, cents uint32) {
 	require.NoError(t, err)
 	require.NotEmpty(t, rows)
 	last := rows[len(rows)-1]
-	require.Equal(t, []any{"KEY", statement.Done}, []any{statement.Name(last.Key), last.State})
-	require.Equal(t, provider.Amount{Minor: int64(cents), Currency: "EUR"}.String(), summary.Total([]statement.Amount{last.Amount}).String())
+	require.Equal(t, []any{"KEY", payments.Done}, []any{payments.Name(last.Key), last.State})
+	require.Equal(t, provider.Amount{Minor: int64(cents), Currency: "EUR"}.String(), summary.Total([]payments.Amount{last.Amount}).String())
 }
 
 func euros(cents uint32, mark string) string {
@@ -83,7 +84,7 @@ func FuzzJSON(f *testing.F) {
 		if read && isText(text) && summary.Format == "Stripe's events" {
 			joined, _, err := rowsOf(text+"\n"+strings.TrimPrefix(text, "\ufeff"), statement.Columns{})
 			require.NoError(t, err)
-			require.Equal(t, slices.Repeat(rows, 2), append([]statement.Row{}, joined...))
+			require.Equal(t, slices.Repeat(rows, 2), append([]payments.Row{}, joined...))
 		}
 		written, err := json.Marshal(map[string]any{"a": text, "amount": json.Number(euros(cents, ".")), "currency": "eur", "idempotency_key": "key", "status": "paid"})
 		require.NoError(t, err)
@@ -149,7 +150,7 @@ func FuzzAmount(f *testing.F) {
 		require.NoError(t, err)
 		rows, summary, err := rowsOf(string(written), statement.Columns{Unit: statement.Major})
 		require.NoError(t, err)
-		total := summary.Total([]statement.Amount{rows[0].Amount})
+		total := summary.Total([]payments.Amount{rows[0].Amount})
 		if total.Obstacle != "" || len(cell) != utf8.RuneCountInString(cell) {
 			return
 		}

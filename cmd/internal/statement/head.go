@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/oncebox/oncebox/internal/repair/payments"
 )
 
 // head is a table's header. It records the first error of any column lookup.
@@ -129,11 +131,11 @@ func (r *reader) layoutOf(h *head, formats ...func(*head) *layout) (form *layout
 	return form
 }
 
-func (h *head) row(form *layout, values cells) (Row, error) {
+func (h *head) row(form *layout, values cells) (payments.Row, error) {
 	row, err := form.row(values)
 	row.Key = values.at(h.key)
 	for _, column := range form.references {
-		row.refer(values.at(column))
+		row.Refer(values.at(column))
 	}
 	return row, err
 }

@@ -37,7 +37,7 @@ func (o *jsonObject) value(name string) string { return o.values.at(slices.Index
 func (r *reader) json() error {
 	j := &jsonReader{reader: r, decoder: json.NewDecoder(r.in)}
 	j.decoder.UseNumber()
-	r.Format, r.notation.international, r.notation.json = "JSON", true, true
+	r.Format, r.Notation.International, r.Notation.JSON = "JSON", true, true
 	err := j.list(0)
 	if err != nil {
 		return fmt.Errorf("entry %d: %w", j.entries+1, err)

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/oncebox/oncebox/internal/repair/payments"
 )
 
 // mt940Reader reads MT940. A transaction is a field :61:, and the :86: that follow it.
@@ -143,7 +145,7 @@ func (m *mt940Reader) book() error {
 	code, purpose, structured := purposeOf(strings.ToUpper(strings.Join(m.details, "")))
 	isCode := func(codes ...string) bool { return slices.Contains(codes, code) }
 	id := placeID(date+":"+m.statement, m.entries, m.account, m.opening, m.entry)
-	row := Row{Key: endToEndID(purpose), Object: id, State: booking{
+	row := payments.Row{Key: endToEndID(purpose), Object: id, State: booking{
 		credit:    mark == "C",
 		collected: kind == "DDT" || isCode("171", "174"),
 		returned:  mark[0] == 'R' || kind == "RTI" || isCode("108", "109", "159") || strings.Contains(purpose, "/RTRN/"),
@@ -152,18 +154,18 @@ func (m *mt940Reader) book() error {
 	if row.Key == "" && (isCode("191", "192") || strings.Contains(purpose, "/PREF/")) {
 		m.Gap = batchGap
 	}
-	row.refer(ours)
-	row.refer(purpose)
+	row.Refer(ours)
+	row.Refer(purpose)
 	if !structured && row.Key == "" { // a line may end with a word, or inside one
-		row.refer(strings.Join(m.details, " "))
+		row.Refer(strings.Join(m.details, " "))
 	}
 	return m.emit(row)
 }
 
 // amount returns the instructed amount if the bank gives it, and else the booked one.
-func (m *mt940Reader) amount(booked string) Amount {
+func (m *mt940Reader) amount(booked string) payments.Amount {
 	text := strings.ToUpper(m.entry + strings.Join(m.more, "") + " " + strings.Join(m.details, ""))
-	var instructed Amount
+	var instructed payments.Amount
 	if original := mt940Original.FindStringSubmatch(text); original != nil {
 		instructed = bankAmountOf(original[2], original[1])
 	}
@@ -198,8 +200,9 @@ func purposeOf(details string) (code, purpose string, structured bool) {
 func endToEndID(purpose string) string {
 	_, id, _ := strings.Cut(purpose, "/EREF/")
 	id, _, _ = strings.Cut(id, "/")
-	if id = withoutSpaces(id); len(id) > shortestReference && isReference(id[:shortestReference]) {
-		return id[:shortestReference]
+	id = strings.Join(strings.Fields(id), "")
+	if len(id) > payments.ShortestReference && payments.IsReference(id[:payments.ShortestReference]) {
+		return id[:payments.ShortestReference]
 	}
 	return provided(id)
 }

@@ -1,18 +1,18 @@
 package statement
 
 import (
-	"math"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 
 	"github.com/oncebox/oncebox/internal/money/currency"
+	"github.com/oncebox/oncebox/internal/repair/payments"
 )
 
 // number is an amount as a table writes it, without its sign.
 type number struct {
-	// value is in units of 10^-[Decimals].
+	// value is in units of 10^-[payments.Decimals].
 	value int64
 	// code is the currency, if the text names it.
 	code string
@@ -109,20 +109,9 @@ func ungrouped(whole string) (digits string, ok bool) {
 // scaled joins the digits before and after a decimal mark. It fails if they do not fit exactly.
 func scaled(whole, fraction string) (value int64, ok bool) {
 	fraction = strings.TrimRight(fraction, "0")
-	if len(fraction) > Decimals || strings.ContainsFunc(whole+fraction, notDigit) {
+	if len(fraction) > payments.Decimals || strings.ContainsFunc(whole+fraction, notDigit) {
 		return 0, false
 	}
-	value, err := strconv.ParseInt(whole+fraction+strings.Repeat("0", Decimals-len(fraction)), 10, 64)
+	value, err := strconv.ParseInt(whole+fraction+strings.Repeat("0", payments.Decimals-len(fraction)), 10, 64)
 	return value, err == nil
-}
-
-// shifted returns value × 10^places. It fails if that is no int64. value must not be negative.
-func shifted(value int64, places int) (result int64, ok bool) {
-	for ; places > 0 && value <= math.MaxInt64/10; places-- {
-		value *= 10
-	}
-	for ; places < 0 && value%10 == 0; places++ {
-		value /= 10
-	}
-	return value, places == 0
 }

@@ -3,25 +3,27 @@ package statement
 import (
 	"cmp"
 	"strings"
+
+	"github.com/oncebox/oncebox/internal/repair/payments"
 )
 
 // paypalRow reads a transaction of a code or name. related is the id of the one that it follows.
-func paypalRow(codeOrName string, status State, id, related string) Row {
+func paypalRow(codeOrName string, status payments.State, id, related string) payments.Row {
 	means := paypalTypes.of(codeOrName)
-	if code := fold(codeOrName); means.state == Unclear && len(code) == len("t0006") {
+	if code := fold(codeOrName); means.state == payments.Unclear && len(code) == len("t0006") {
 		means = paypalTypes.of(code[:len("t00")])
 	}
-	row := Row{Kind: means.kind, State: means.state}
+	row := payments.Row{Kind: means.kind, State: means.state}
 	switch means.state {
-	case Done:
-		if row.Object, row.State = id, status; row.Kind == Refund {
+	case payments.Done:
+		if row.Object, row.State = id, status; row.Kind == payments.Refund {
 			row.Payment = related
 		}
-	case Authorized: // omit the ID: the capture has a different one, but is not a second payment
-		if status == Declined || status == Cancelled {
+	case payments.Authorized: // omit the ID: the capture has a different one, but is not a second payment
+		if status == payments.Declined || status == payments.Cancelled {
 			row.State = status
 		}
-	case Reversed, Unclear:
+	case payments.Reversed, payments.Unclear:
 		row.Object = cmp.Or(related, id)
 	}
 	return row
@@ -56,8 +58,8 @@ func (r *reader) paypalActivity(h *head) *layout {
 		name, status = h.need(names.kind...), h.need(names.status...)
 		form.status = status
 	}
-	form.row = func(c cells) (Row, error) {
-		state := Done
+	form.row = func(c cells) (payments.Row, error) {
+		state := payments.Done
 		if status >= 0 {
 			state = statuses.of(c.at(status)).state
 		}
@@ -69,7 +71,7 @@ func (r *reader) paypalActivity(h *head) *layout {
 }
 
 // paypalLetters are the statuses of the transaction detail report, which is framed like the settlement report.
-var paypalLetters = newVocabulary(map[meaning]string{{state: Done}: "S", {state: Pending}: "P", {state: Declined}: "D", {state: Refunded}: "V, F"})
+var paypalLetters = newVocabulary(map[meaning]string{{state: payments.Done}: "S", {state: payments.Pending}: "P", {state: payments.Declined}: "D", {state: payments.Refunded}: "V, F"})
 
 // paypalSettlement is the settlement report, which has only what has moved money. A column says what
 // each line is: CH the head, SB a transaction, and the others headers, footers and counts.
@@ -97,14 +99,14 @@ func (r *reader) paypalSettlement(h *head) *layout {
 			}
 			return true
 		},
-		row: func(c cells) (Row, error) {
-			status := Done
+		row: func(c cells) (payments.Row, error) {
+			status := payments.Done
 			if letter >= 0 {
 				status = paypalLetters.of(c.at(letter)).state
 			}
 			row, in := paypalRow(c.at(code), status, c.at(id), c.at(related)), strings.ToUpper(r.codeIn(c, gross))
 			// Amounts are in hundredths. That is not confirmed for the currencies that have no decimals at PayPal.
-			row.Amount = minorAmountOf(roleIn(row.State), c.at(gross.amount), in, 2).doubted(rough, in == "JPY" || in == "HUF" || in == "TWD")
+			row.Amount = minorAmountOf(roleIn(row.State), c.at(gross.amount), in, 2).Doubted(payments.DoubtRough, in == "JPY" || in == "HUF" || in == "TWD")
 			return row, nil
 		},
 	}

@@ -1,24 +1,26 @@
 package statement
 
+import "github.com/oncebox/oncebox/internal/repair/payments"
+
 // paypalTypes are transactions by their event codes (https://developer.paypal.com/reports/reference/t-codes),
 // the groups of these, and their names in English, German, French, Italian and Dutch, each on its own lines.
 var paypalTypes = newVocabulary(map[meaning]string{
-	{Payment, Done}: `T00, General Payment, Express Checkout Payment, Website Payment, Mobile Payment, Subscription Payment, Donation Payment,
+	{payments.Payment, payments.Done}: `T00, General Payment, Express Checkout Payment, Website Payment, Mobile Payment, Subscription Payment, Donation Payment,
 		Mass Pay Payment, Mass Payment, PreApproved Payment Bill User Payment, Direct Credit Card Payment, Virtual Terminal Payment, eBay Auction Payment,
 		Allgemeine Zahlung, PayPal Express-Zahlung, Website-Zahlung, Handyzahlung, Abonnementzahlung, Spendenzahlung, eBay-Auktionszahlung,
 		Zahlung im Einzugsverfahren mit Zahlungsrechnung,
 		Paiement standard, Paiement général, Paiement Express Checkout, Paiement d'abonnement, Paiement de don, Paiement DCC, Paiements groupés,
 		Pagamento generico, Pagamento Express Checkout, Pagamento su sito web, Pagamento da cellulare, Pagamento preautorizzato utenza,
 		Algemene betaling, Express Checkout-betaling, Vooraf goedgekeurde betaling – rekening betaald door gebruiker`,
-	{Payment, Authorized}: `T1300, T1301, General Authorization, General Authorisation, Reauthorization, Reauthorisation,
+	{payments.Payment, payments.Authorized}: `T1300, T1301, General Authorization, General Authorisation, Reauthorization, Reauthorisation,
 		Allgemeine Autorisierung,
 		Autorisation standard,
 		Autorizzazione generica`,
-	{Payment, Cancelled}: `T1302, Void of Authorization, Void of Authorisation,
+	{payments.Payment, payments.Cancelled}: `T1302, Void of Authorization, Void of Authorisation,
 		Stornierung der Autorisierung,
 		Annulation d'autorisation`,
-	{Payment, Reversed}: "T1100, T1106, T1114, T1115, T1116, T1201, Payment Reversal, Chargeback, Instant Payment Review (IPR) reversal",
-	{Refund, Done}: `T1107, Payment Refund,
+	{payments.Payment, payments.Reversed}: "T1100, T1106, T1114, T1115, T1116, T1201, Payment Reversal, Chargeback, Instant Payment Review (IPR) reversal",
+	{payments.Refund, payments.Done}: `T1107, Payment Refund,
 		Rückzahlung,
 		Remboursement de paiement,
 		Rimborso di pagamento`,

@@ -7,16 +7,13 @@ import (
 	"io"
 	"regexp"
 	"slices"
+
+	"github.com/oncebox/oncebox/internal/repair/payments"
 )
 
-// Limits of a statement. Input that exceeds them is rejected.
-const (
-	// MaxRowBytes bounds a line, a row, an event and a transaction. Files are read ahead, so JSON
-	// and XML may exceed it by some kilobytes.
-	MaxRowBytes = 4 << 20
-	// MaxObjectBytes bounds the id of a payment.
-	MaxObjectBytes = 255
-)
+// MaxRowBytes bounds a line, a row, an event and a transaction. Input that exceeds it is rejected. Files are read ahead, so JSON
+// and XML may exceed it by some kilobytes.
+const MaxRowBytes = 4 << 20
 
 // Columns names the columns of a table, or the members of JSON objects, ignoring case and spacing. An empty field
 // selects the format's default.
@@ -48,37 +45,17 @@ const (
 	Minor Unit = "minor"
 )
 
-// Summary describes a whole statement.
-type Summary struct {
-	// Format is the format's display name.
-	Format string
-	// Rows counts the emitted rows, which exclude fees, totals and the like.
-	Rows int
-	// Keyed reports whether the format has keys as well as references.
-	Keyed bool
-	// Bank reports whether this is a bank statement, whose keys may be UETRs.
-	Bank bool
-	// NoRefunds reports whether the format lists only payments that are taken: no refunds, payouts or transfers.
-	NoRefunds bool
-	// Lags reports whether the format may lack a payment that was made within its time, until that is captured, settled or booked.
-	Lags bool
-	// Gap explains why payments may be missing, and what to do. It is empty if the statement appears complete.
-	Gap string
-
-	notation notation
-}
-
 // reader holds the state of one call to [Read].
 type reader struct {
 	*text
-	Summary
+	payments.Summary
 	named Columns
-	each  func(Row) error
+	each  func(payments.Row) error
 }
 
 // Read calls each for every row of a statement, and stops at the first error. After an error, discard the rows
 // received so far: a later row may have reversed them.
-func Read(from io.Reader, named Columns, each func(Row) error) (Summary, error) {
+func Read(from io.Reader, named Columns, each func(payments.Row) error) (payments.Summary, error) {
 	r := &reader{text: newText(from), named: named, each: each}
 	err := r.read()
 	if err == nil && named.Unit != "" && r.Format != plainFormat && r.Rows > 0 {
@@ -127,12 +104,12 @@ func (r *reader) read() error {
 var rounded = regexp.MustCompile(`^\d([.,]\d+)?[Ee]\+\d+$`)
 
 // emit passes a row to the callback. It skips rows without a state, which are not about payments.
-func (r *reader) emit(row Row) error {
+func (r *reader) emit(row payments.Row) error {
 	switch {
 	case row.State == 0:
 		return nil
-	case max(len(row.Object), len(row.Payment)) > MaxObjectBytes:
-		return fmt.Errorf("an id has more than %d bytes: name the column of ids by --object-column", MaxObjectBytes)
+	case max(len(row.Object), len(row.Payment)) > payments.MaxObjectBytes:
+		return fmt.Errorf("an id has more than %d bytes: name the column of ids by --object-column", payments.MaxObjectBytes)
 	case rounded.MatchString(row.Object):
 		return errors.New("a spreadsheet has rounded the id, so that payments can't be told apart: take the file as it was downloaded")
 	}

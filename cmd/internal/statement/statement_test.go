@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/cmd/internal/statement"
+	"github.com/oncebox/oncebox/internal/repair/payments"
 )
 
 const events = "payment pi_1 done KEY-A A; payment pi_1 done A; payment ch_2 declined KEY-B; refund re_1 pi_3 pending KEY-F; " +
@@ -41,13 +42,13 @@ func sample(t testing.TB, name string) string {
 	return string(text)
 }
 
-func read(text string, columns statement.Columns) (string, statement.Summary, error) {
+func read(text string, columns statement.Columns) (string, payments.Summary, error) {
 	kinds, states := []string{"", "payment", "refund", "other"}, strings.Fields("- unsaid pending declined authorized cancelled done refunded reversed unclear")
 	var rows []string
-	summary, err := statement.Read(strings.NewReader(text), columns, func(row statement.Row) error {
+	summary, err := statement.Read(strings.NewReader(text), columns, func(row payments.Row) error {
 		object, _, _ := strings.Cut(row.Object, "@") // without the digest
 		words := []string{kinds[row.Kind], object, row.Payment, states[row.State]}
-		for _, name := range append([]string{statement.Name(row.Key)}, row.References...) {
+		for _, name := range append([]string{payments.Name(row.Key)}, row.References...) {
 			if strings.HasSuffix(name, referenceA[4:16]) {
 				name = name[:1]
 			}
@@ -146,7 +147,7 @@ func TestRead_AFileThatCanNotBeReadToItsEndIsNoShorterOne(t *testing.T) {
 	broken := errors.New("disk is gone")
 	for name := range samples {
 		from := io.MultiReader(iotest.OneByteReader(strings.NewReader(sample(t, name))), iotest.ErrReader(broken))
-		_, err := statement.Read(from, statement.Columns{}, func(statement.Row) error { return nil })
+		_, err := statement.Read(from, statement.Columns{}, func(payments.Row) error { return nil })
 		require.ErrorIs(t, err, broken, name)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/internal/money/currency"
+	"github.com/oncebox/oncebox/internal/repair/payments"
 )
 
 // A payment intent and its charges are one payment, identified by the intent's ID if the row has it.
@@ -36,21 +37,21 @@ type stripeEvent struct {
 
 // stripeEvents are the event types that imply a state. For other types, the object's status decides.
 var stripeEvents = newVocabulary(map[meaning]string{
-	{state: Done}:       "charge.succeeded, charge.captured, payment_intent.succeeded, payout.paid, transfer.created, transfer.updated",
-	{state: Authorized}: "payment_intent.amount_capturable_updated",
-	{state: Pending}:    "charge.pending, payment_intent.created, payment_intent.processing, payment_intent.requires_action",
-	{state: Declined}:   "charge.failed, payment_intent.payment_failed",
-	{state: Cancelled}:  "charge.expired, payment_intent.canceled, payout.canceled",
-	{state: Refunded}:   "charge.refunded, transfer.reversed",
-	{state: Reversed}:   "payout.failed, refund.failed",
+	{state: payments.Done}:       "charge.succeeded, charge.captured, payment_intent.succeeded, payout.paid, transfer.created, transfer.updated",
+	{state: payments.Authorized}: "payment_intent.amount_capturable_updated",
+	{state: payments.Pending}:    "charge.pending, payment_intent.created, payment_intent.processing, payment_intent.requires_action",
+	{state: payments.Declined}:   "charge.failed, payment_intent.payment_failed",
+	{state: payments.Cancelled}:  "charge.expired, payment_intent.canceled, payout.canceled",
+	{state: payments.Refunded}:   "charge.refunded, transfer.reversed",
+	{state: payments.Reversed}:   "payout.failed, refund.failed",
 })
 
 // row converts the event. It takes references from the named metadata field or, by default, from all metadata and the
 // description.
-func (e stripeEvent) row(eventType, metadata string) Row {
+func (e stripeEvent) row(eventType, metadata string) payments.Row {
 	about := e.object
-	row := Row{Key: tidy(e.request.Key), Kind: Payment, Object: tidy(about.ID), State: stripeEvents.of(eventType).state}
-	if row.State == Unclear {
+	row := payments.Row{Key: tidy(e.request.Key), Kind: payments.Payment, Object: tidy(about.ID), State: stripeEvents.of(eventType).state}
+	if row.State == payments.Unclear {
 		row.State = statuses.of(about.Status).state
 	}
 	payment := tidy(cmp.Or(about.Intent, about.Charge))
@@ -61,39 +62,39 @@ func (e stripeEvent) row(eventType, metadata string) Row {
 		row.Object = cmp.Or(payment, row.Object)
 		row.State = stripeCharge(row.State, textOf(about.Captured), textOf(about.Refunded))
 	case "refund", "charge.refund":
-		row.Kind, row.Payment = Refund, payment
-		if row.State == Declined || row.State == Cancelled { // a refund may fail after it has succeeded
-			row.State = Reversed
+		row.Kind, row.Payment = payments.Refund, payment
+		if row.State == payments.Declined || row.State == payments.Cancelled { // a refund may fail after it has succeeded
+			row.State = payments.Reversed
 		}
 	case "charge.dispute":
-		if row.Object, row.State = payment, Unclear; fold(about.Status) == "lost" {
-			row.State = Reversed
+		if row.Object, row.State = payment, payments.Unclear; fold(about.Status) == "lost" {
+			row.State = payments.Reversed
 		}
 	default:
-		row.Kind, row.State = Other, Unsaid
+		row.Kind, row.State = payments.Other, payments.Unsaid
 		return row
 	}
 	row.Amount = e.amount(row.State)
 	for name, value := range about.Metadata {
 		if metadata == "" || fold(name) == fold(metadata) {
-			row.refer(textOf(value))
+			row.Refer(textOf(value))
 		}
 	}
 	if metadata == "" || fold(metadata) == "description" {
-		row.refer(tidy(about.Description))
+		row.Refer(tidy(about.Description))
 	}
 	return row
 }
 
 // amount returns what the object has moved so far, or else what it has reserved.
-func (e stripeEvent) amount(state State) Amount {
+func (e stripeEvent) amount(state payments.State) payments.Amount {
 	about, as := e.object, roleIn(state)
 	text, code := textOf(about.Amount), currency.Code(about.Currency)
-	if as == entire {
-		as, text = running, cmp.Or(textOf(about.Taken), textOf(about.Received), text)
+	if as == payments.Entire {
+		as, text = payments.Running, cmp.Or(textOf(about.Taken), textOf(about.Received), text)
 	}
 	amount := minorAmountOf(as, text, code, stripeExponent(code))
-	amount.before = minorAmountOf(as, textOf(e.previous.Taken), code, stripeExponent(code)).value
+	amount.Before = minorAmountOf(as, textOf(e.previous.Taken), code, stripeExponent(code)).Value
 	return amount
 }
 
@@ -110,19 +111,19 @@ func stripeExponent(code string) int {
 }
 
 // stripeCharge corrects the status of a charge, which has "succeeded" before it is captured, and after a refund.
-func stripeCharge(state State, captured, refunded string) State {
-	if state == Done && strings.ContainsAny(refunded, "123456789") {
-		state = Refunded
+func stripeCharge(state payments.State, captured, refunded string) payments.State {
+	if state == payments.Done && strings.ContainsAny(refunded, "123456789") {
+		state = payments.Refunded
 	}
 	switch taken := truths.of(cmp.Or(captured, "true")).state; {
-	case state != Done && state != Refunded, taken == Done:
+	case state != payments.Done && state != payments.Refunded, taken == payments.Done:
 		return state
-	case taken == Unclear:
-		return Unclear
-	case state == Refunded:
-		return Cancelled
+	case taken == payments.Unclear:
+		return payments.Unclear
+	case state == payments.Refunded:
+		return payments.Cancelled
 	}
-	return Authorized
+	return payments.Authorized
 }
 
 // stripePayments is the export of the Dashboard's list of payments.
@@ -137,26 +138,26 @@ func (r *reader) stripePayments(h *head) *layout {
 	return &layout{
 		format: "Stripe's payments", status: status, wanted: "its metadata",
 		references: h.matching(func(name string) bool { return name == "description" || strings.HasSuffix(name, "metadata") }),
-		row: func(c cells) (Row, error) {
+		row: func(c cells) (payments.Row, error) {
 			state := stripeCharge(statuses.of(c.at(status)).state, c.at(captured), c.at(refunded))
 			switch fold(c.at(dispute)) {
 			case "", "won", "warningclosed":
 			case "lost":
-				state = Reversed
+				state = payments.Reversed
 			default:
-				state = Unclear
+				state = payments.Unclear
 			}
-			return Row{Kind: Payment, Object: cmp.Or(c.at(intent), c.at(id)), State: state, Amount: r.amountIn(c, gross, roleIn(state))}, nil
+			return payments.Row{Kind: payments.Payment, Object: cmp.Or(c.at(intent), c.at(id)), State: state, Amount: r.amountIn(c, gross, roleIn(state))}, nil
 		},
 	}
 }
 
 // stripeCategories are from https://docs.stripe.com/reports/reporting-categories.
 var stripeCategories = newVocabulary(map[meaning]string{
-	{Payment, Done}:     "charge, partial_capture_reversal, transfer, payout",
-	{Payment, Reversed}: "charge_failure, dispute, payout_reversal",
-	{Refund, Done}:      "refund, transfer_reversal",
-	{Refund, Reversed}:  "refund_failure",
+	{payments.Payment, payments.Done}:     "charge, partial_capture_reversal, transfer, payout",
+	{payments.Payment, payments.Reversed}: "charge_failure, dispute, payout_reversal",
+	{payments.Refund, payments.Done}:      "refund, transfer_reversal",
+	{payments.Refund, payments.Reversed}:  "refund_failure",
 	{}: `fee, tax, network_cost, platform_earning, platform_earning_refund, topup, topup_reversal,
 		risk_reserved_funds, connect_reserved_funds, contribution`,
 })
@@ -175,19 +176,19 @@ func (r *reader) stripeBalance(h *head) *layout {
 			// A customer's metadata appears on all of that customer's payments.
 			return name == "description" || strings.Contains(name, "metadata") && !strings.HasPrefix(name, "customer")
 		}),
-		row: func(c cells) (Row, error) {
+		row: func(c cells) (payments.Row, error) {
 			means, payment := stripeCategories.of(c.at(category)), cmp.Or(c.at(intent), c.at(charge))
-			row := Row{Kind: Payment, State: means.state, Object: cmp.Or(payment, c.at(source))}
-			if means.kind == Refund {
-				row.Kind, row.Object, row.Payment = Refund, c.at(source), payment
+			row := payments.Row{Kind: payments.Payment, State: means.state, Object: cmp.Or(payment, c.at(source))}
+			if means.kind == payments.Refund {
+				row.Kind, row.Object, row.Payment = payments.Refund, c.at(source), payment
 			}
 			switch {
 			case fold(c.at(category)) == "partialcapturereversal": // the charge is listed as it was authorized
-				if row.Amount = amount(c, givenBack); payment == "" {
-					row.State = Unclear
+				if row.Amount = amount(c, payments.GivenBack); payment == "" {
+					row.State = payments.Unclear
 				}
-			case row.State == Done:
-				row.Amount = amount(c, partPaid)
+			case row.State == payments.Done:
+				row.Amount = amount(c, payments.PartPaid)
 			}
 			return row, nil
 		},
@@ -196,15 +197,15 @@ func (r *reader) stripeBalance(h *head) *layout {
 
 // stripeBalanceAmount returns the reader of what the customer has paid, or else of the gross amount in the balance's
 // currency.
-func (r *reader) stripeBalanceAmount(h *head) func(cells, role) Amount {
+func (r *reader) stripeBalanceAmount(h *head) func(cells, payments.Role) payments.Amount {
 	gross := r.money(h, []string{"gross"}, []string{"currency"})
 	original := money{h.optional("customer_facing_amount"), h.optional("customer_facing_currency")}
 	id := h.optional("balance_transaction_id", "source_id")
-	return func(c cells, as role) Amount {
-		amount := r.amountIn(c, gross, as).doubted(converted, r.named.Amount == "")
+	return func(c cells, as payments.Role) payments.Amount {
+		amount := r.amountIn(c, gross, as).Doubted(payments.DoubtConverted, r.named.Amount == "")
 		if r.named.Amount == "" && c.at(original.amount) != "" && c.at(original.currency) != "" {
 			amount = r.amountIn(c, original, as)
 		}
-		return amount.ofPart(c.at(id), "")
+		return ofPart(amount, c.at(id), "")
 	}
 }

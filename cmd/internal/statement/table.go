@@ -6,6 +6,8 @@ import (
 	"io"
 	"slices"
 	"strings"
+
+	"github.com/oncebox/oncebox/internal/repair/payments"
 )
 
 // maxTitle is how many lines may come before the one that names the columns.
@@ -19,12 +21,12 @@ type layout struct {
 	wanted     string
 	// status is a column that is filled for payments and empty for totals.
 	status int
-	// lags is [Summary].Lags.
+	// lags is [payments.Summary].Lags.
 	lags bool
 	// frames reports whether a line is a header or footer of the file. Optional.
 	frames func(cells) bool
 	// row reads all but key and references.
-	row func(cells) (Row, error)
+	row func(cells) (payments.Row, error)
 }
 
 // table reads a table as programs and spreadsheets save it.
@@ -33,7 +35,7 @@ func (r *reader) table() error {
 	if err != nil {
 		return err
 	}
-	r.notation.international = separator == ','
+	r.Notation.International = separator == ','
 	for {
 		line := r.number + 1
 		row, err := r.cells(separator)

@@ -7,66 +7,16 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/oncebox/oncebox/internal/repair/payments"
 )
 
-// Try describes a row about a capture or refund that the provider may try again after it has failed. Whether such a
-// failure still holds depends on the other rows of its object; see [Outcome].
-type Try struct {
-	stage stage
-	// modification is a checksum of the id of the capture or refund.
-	modification uint32
-	at           moment
-}
-
-// stage is how far a try has come.
-type stage uint8
-
-const (
-	sent stage = iota + 1
-	settled
-	failed
-)
-
-func newTry(reached stage, modification, date string) Try {
+func newTry(reached payments.Stage, modification, date string) payments.Try {
 	if reached == 0 {
-		return Try{}
+		return payments.Try{}
 	}
-	return Try{reached, crc32.ChecksumIEEE([]byte(fold(modification))), momentOf(date)}
+	return payments.Try{Stage: reached, Modification: crc32.ChecksumIEEE([]byte(fold(modification))), At: momentOf(date)}
 }
-
-// Failed reports whether the row is that of a failure.
-func (t Try) Failed() bool { return t.stage == failed }
-
-// Outcome returns the state of a failure's row, given the tries in all rows of its object, in any order. It is Done if
-// the same capture or refund was sent or settled afterwards, and Reversed if nothing was. It is Unclear if only another
-// one was, or if the dates do not tell.
-func Outcome(failure Try, all []Try) State {
-	var counts [failed + 1]int
-	var other, undated bool
-	for _, one := range all {
-		counts[one.stage]++
-		if one.stage != sent && one.stage != settled {
-			continue
-		}
-		switch later, known := one.at.after(failure.at); {
-		case later && one.modification == failure.modification:
-			return Done
-		case later:
-			other = true
-		case !known:
-			undated = true
-		}
-	}
-	// A try may be settled before it fails, so only more tries than failures suggest that one has succeeded.
-	if other || undated && max(counts[sent], counts[settled]) > counts[failed] {
-		return Unclear
-	}
-	return Reversed
-}
-
-// moment orders the dates of one report. A spreadsheet may have saved them as 01/02/2026, so it has two readings: day
-// first, and month first. An impossible reading is zero.
-type moment [2]uint32
 
 var dateAndTime = regexp.MustCompile(`^(\d{1,4})([-./])(\d\d?)[-./](\d{1,4})(?:[ Tt,]+(\d\d?):(\d\d)(?::(\d\d))?(?:\.\d+)? ?([AaPp][Mm])?[Zz]?)?$`)
 
@@ -90,13 +40,13 @@ func inNumbers(date string) string {
 	return date
 }
 
-func momentOf(date string) moment {
+func momentOf(date string) payments.Moment {
 	parts := dateAndTime.FindStringSubmatch(date)
 	if parts == nil {
 		parts = dateAndTime.FindStringSubmatch(inNumbers(date))
 	}
 	if parts == nil {
-		return moment{}
+		return payments.Moment{}
 	}
 	number := func(part int) int {
 		n, _ := strconv.Atoi(parts[part]) // a part that is missing is zero
@@ -118,25 +68,11 @@ func momentOf(date string) moment {
 	first, second, third := number(1), number(3), number(4)
 	switch {
 	case len(parts[1]) == 4:
-		return moment{reading(first, second, third), reading(first, second, third)}
+		return payments.Moment{reading(first, second, third), reading(first, second, third)}
 	case parts[2] == ".":
-		return moment{reading(third, second, first), reading(third, second, first)}
+		return payments.Moment{reading(third, second, first), reading(third, second, first)}
 	case parts[2] == "-" && len(parts[4]) != 4: // the year may be at either end
-		return moment{}
+		return payments.Moment{}
 	}
-	return moment{reading(third, second, first), reading(third, first, second)}
-}
-
-// after reports whether m is later than other. That is known if they differ, and all possible readings agree.
-func (m moment) after(other moment) (later, known bool) {
-	for i := range m {
-		switch {
-		case m[i] == 0 || other[i] == 0:
-		case m[i] == other[i], known && later != (m[i] > other[i]):
-			return false, false
-		default:
-			later, known = m[i] > other[i], true
-		}
-	}
-	return later, known
+	return payments.Moment{reading(third, second, first), reading(third, first, second)}
 }

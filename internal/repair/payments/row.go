@@ -1,4 +1,4 @@
-package statement
+package payments
 
 import "strings"
 
@@ -67,7 +67,7 @@ const (
 
 // A reference has 26 characters, of which the first 16 are unique: banks may cut off the rest.
 const (
-	shortestReference = 16
+	ShortestReference = 16
 	longestReference  = 26
 )
 
@@ -75,16 +75,17 @@ const (
 // reference to 16 characters.
 func Name(text string) string {
 	text = strings.ToUpper(withoutSpaces(text))
-	if isReference(text) {
-		return text[:shortestReference]
+	if IsReference(text) {
+		return text[:ShortestReference]
 	}
 	return text
 }
 
 func withoutSpaces(text string) string { return strings.Join(strings.Fields(text), "") }
 
-func isReference(word string) bool {
-	return len(word) >= shortestReference && len(word) <= longestReference &&
+// IsReference reports whether a word has the length and the alphabet of a reference.
+func IsReference(word string) bool {
+	return len(word) >= ShortestReference && len(word) <= longestReference &&
 		!strings.ContainsFunc(word, endsWord) && !strings.ContainsAny(word, "ILOUilou")
 }
 
@@ -92,17 +93,40 @@ func endsWord(r rune) bool {
 	return (r < '0' || r > '9') && (r < 'A' || r > 'Z') && (r < 'a' || r > 'z')
 }
 
-// refer notes the references in a text: alone, among other words, or broken by spaces.
-func (r *Row) refer(text string) {
-	if len(text) < shortestReference {
+// Refer notes the references in a text: alone, among other words, or broken by spaces.
+func (r *Row) Refer(text string) {
+	if len(text) < ShortestReference {
 		return
 	}
 	for word := range strings.FieldsFuncSeq(text, endsWord) {
-		if isReference(word) {
-			r.References = append(r.References, strings.ToUpper(word[:shortestReference]))
+		if IsReference(word) {
+			r.References = append(r.References, strings.ToUpper(word[:ShortestReference]))
 		}
 	}
 	if whole := withoutSpaces(text); whole != text {
-		r.refer(whole)
+		r.Refer(whole)
 	}
+}
+
+// MaxObjectBytes bounds the id of a payment.
+const MaxObjectBytes = 255
+
+// Summary describes a whole statement.
+type Summary struct {
+	// Format is the format's display name.
+	Format string
+	// Rows counts the emitted rows, which exclude fees, totals and the like.
+	Rows int
+	// Keyed reports whether the format has keys as well as references.
+	Keyed bool
+	// Bank reports whether this is a bank statement, whose keys may be UETRs.
+	Bank bool
+	// NoRefunds reports whether the format lists only payments that are taken: no refunds, payouts or transfers.
+	NoRefunds bool
+	// Lags reports whether the format may lack a payment that was made within its time, until that is captured, settled or booked.
+	Lags bool
+	// Gap explains why payments may be missing, and what to do. It is empty if the statement appears complete.
+	Gap string
+	// Notation is how the file writes amounts. Optional.
+	Notation Notation
 }

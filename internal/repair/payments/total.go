@@ -1,4 +1,4 @@
-package statement
+package payments
 
 import (
 	"cmp"
@@ -30,12 +30,12 @@ type Total struct {
 	Currency string
 	// Obstacle is set if the total is not known.
 	Obstacle Obstacle
-	doubts   doubts
+	doubts   Doubts
 }
 
 // TotalOf converts an amount in the minor units of ISO 4217, which is not negative.
 func TotalOf(minor int64, code string) Total {
-	value, fits := shifted(minor, Decimals-currency.Exponent(code))
+	value, fits := Shifted(minor, Decimals-currency.Exponent(code))
 	if !fits {
 		value = math.MaxInt64 // more than any that is read
 	}
@@ -72,13 +72,13 @@ func (t Total) Is(stated Total) (bool, Obstacle) {
 	switch same := t.Currency == stated.Currency; {
 	case t.Obstacle != "":
 		return false, t.Obstacle
-	case t.doubts&(plus|minus) == plus|minus:
+	case t.doubts&(DoubtPlus|DoubtMinus) == DoubtPlus|DoubtMinus:
 		return false, Several
 	case t.Value == stated.Value: // no conversion leaves the number as it is
 		return same, ""
-	case !same && t.doubts&converted != 0:
+	case !same && t.doubts&DoubtConverted != 0:
 		return false, Converted
-	case same && t.doubts&rough != 0:
+	case same && t.doubts&DoubtRough != 0:
 		return false, Rough
 	}
 	return false, ""
@@ -95,7 +95,7 @@ func (s Summary) Total(amounts []Amount) Total {
 	var bound int64
 	for i := range amounts {
 		one := &amounts[i]
-		value, obstacle := s.notation.valueOf(*one)
+		value, obstacle := s.Notation.valueOf(*one)
 		switch {
 		case obstacle != "":
 		case one.code() != total.Currency:
@@ -106,8 +106,8 @@ func (s Summary) Total(amounts []Amount) Total {
 		if obstacle != "" {
 			return Total{Obstacle: obstacle}
 		}
-		bound, total.doubts = bound+value, total.doubts|one.doubts&(converted|rough|plus|minus)
-		*one = Amount{value: value, part: one.part, at: one.at, role: one.role}
+		bound, total.doubts = bound+value, total.doubts|one.Doubts&(DoubtConverted|DoubtRough|DoubtPlus|DoubtMinus)
+		*one = Amount{Value: value, Part: one.Part, At: one.At, Role: one.Role}
 	}
 	total.Value, total.Obstacle = sum(distinct(amounts))
 	return total
@@ -117,23 +117,23 @@ func (s Summary) Total(amounts []Amount) Total {
 func (s Summary) Share(own, all []Amount) Total {
 	parts := make(map[uint32]bool)
 	for _, one := range own {
-		if one.role >= partSent {
-			parts[one.part] = true
+		if one.Role >= PartSent {
+			parts[one.Part] = true
 		}
 	}
 	rows := slices.Clone(own)
 	for _, one := range all {
-		if one.role == entire || one.role == givenBack || one.role >= partSent && one.part != 0 && parts[one.part] {
+		if one.Role == Entire || one.Role == GivenBack || one.Role >= PartSent && one.Part != 0 && parts[one.Part] {
 			rows = append(rows, one)
 		}
 	}
 	share, before := s.Total(rows), int64(0)
 	for _, one := range all {
-		if one.role == running && one.value < share.Value {
-			before = max(before, one.value)
+		if one.Role == Running && one.Value < share.Value {
+			before = max(before, one.Value)
 		}
-		if one.role == running && one.value == share.Value && one.before < one.value {
-			before = max(before, one.before)
+		if one.Role == Running && one.Value == share.Value && one.Before < one.Value {
+			before = max(before, one.Before)
 		}
 	}
 	share.Value -= before
@@ -145,15 +145,15 @@ func Captures(amounts []Amount) int {
 	parts, totals := make(map[uint32]bool), make(map[int64]bool)
 	for _, one := range amounts {
 		switch {
-		case one.role == running && one.value > 0:
-			totals[one.value] = true
-		case (one.role == partSent || one.role == partPaid) && one.part != 0:
-			parts[one.part] = true
+		case one.Role == Running && one.Value > 0:
+			totals[one.Value] = true
+		case (one.Role == PartSent || one.Role == PartPaid) && one.Part != 0:
+			parts[one.Part] = true
 		}
 	}
 	for _, one := range amounts {
-		if one.role == partLost {
-			delete(parts, one.part)
+		if one.Role == PartLost {
+			delete(parts, one.Part)
 		}
 	}
 	return max(len(parts), len(totals))
@@ -163,11 +163,11 @@ func Captures(amounts []Amount) int {
 func best(amounts []Amount) []Amount {
 	rank := func(a Amount) int {
 		switch {
-		case a.role == 0:
+		case a.Role == 0:
 			return 0
-		case a.role == reserved:
+		case a.Role == Reserved:
 			return 1
-		case a.doubts&rough != 0:
+		case a.Doubts&DoubtRough != 0:
 			return 2
 		}
 		return 3
@@ -182,27 +182,27 @@ func best(amounts []Amount) []Amount {
 // distinct sorts amounts by their part, and drops those that are there twice.
 func distinct(amounts []Amount) []Amount {
 	slices.SortFunc(amounts, func(a, b Amount) int {
-		return cmp.Or(cmp.Compare(a.part, b.part), cmp.Compare(a.role, b.role), cmp.Compare(a.at, b.at), cmp.Compare(a.value, b.value))
+		return cmp.Or(cmp.Compare(a.Part, b.Part), cmp.Compare(a.Role, b.Role), cmp.Compare(a.At, b.At), cmp.Compare(a.Value, b.Value))
 	})
 	return slices.Compact(amounts)
 }
 
 // sum adds up distinct amounts. A part appears when it is sent and again when it is paid, and may fail in between.
 func sum(amounts []Amount) (total int64, obstacle Obstacle) {
-	var sums, greatest [givenBack + 1]int64 // of one part, by role
+	var sums, greatest [GivenBack + 1]int64 // of one part, by role
 	for i, one := range amounts {
-		if one.role <= entire && len(amounts) > 1 {
+		if one.Role <= Entire && len(amounts) > 1 {
 			return 0, Several
 		}
-		sums[one.role], greatest[one.role] = sums[one.role]+one.value, max(greatest[one.role], one.value)
-		if i+1 == len(amounts) || amounts[i+1].part != one.part {
-			total += max(sums[reserved], sums[entire], greatest[running], greatest[partSent], greatest[partPaid],
-				sums[partSent]-sums[partLost], sums[partPaid]-sums[partLost]) - sums[givenBack]
+		sums[one.Role], greatest[one.Role] = sums[one.Role]+one.Value, max(greatest[one.Role], one.Value)
+		if i+1 == len(amounts) || amounts[i+1].Part != one.Part {
+			total += max(sums[Reserved], sums[Entire], greatest[Running], greatest[PartSent], greatest[PartPaid],
+				sums[PartSent]-sums[PartLost], sums[PartPaid]-sums[PartLost]) - sums[GivenBack]
 			clear(sums[:])
 			clear(greatest[:])
 		}
 	}
-	if total < 0 || !slices.ContainsFunc(amounts, func(one Amount) bool { return one.role < partLost }) {
+	if total < 0 || !slices.ContainsFunc(amounts, func(one Amount) bool { return one.Role < PartLost }) {
 		return 0, NoAmount
 	}
 	return total, ""
