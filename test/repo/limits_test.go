@@ -48,7 +48,7 @@ var limits = map[string]string{
 	"operator's name and reason":      "store.MaxMessageTextBytes",
 	"form of the console":             "console.maxFormBytes",
 	"text that the console reveals":   "console.maxShownBytes",
-	"report or statement":             "cmd/internal/reconcile.MaxRows cmd/internal/statement.MaxRowBytes",
+	"report or statement":             "internal/repair/compare.MaxRows cmd/internal/statement.MaxRowBytes",
 	"`oncebox.yaml`":                  "cmd/internal/design/answers.largest",
 
 	"envelopes around a typed message":                  "internal/payload.mostEnvelopes",

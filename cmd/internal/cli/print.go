@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/oncebox/oncebox/internal/text/plural"
 	"github.com/oncebox/oncebox/internal/triage"
 )
 
@@ -205,13 +206,10 @@ func IsTerminal(stream any) bool {
 	return err == nil && about.Mode()&os.ModeCharDevice != 0 && (missing != nil || !os.SameFile(about, nowhere))
 }
 
-// Counted is a number with its noun.
-func Counted[N int | int64](number N, noun string) string { return Agreeing(number, noun, noun+"s") }
+// Counted is [plural.Counted].
+func Counted[N int | int64](number N, noun string) string { return plural.Counted(number, noun) }
 
-// Agreeing is a number with the words that agree with it: "1 letter is", "2 letters are".
+// Agreeing is [plural.Agreeing].
 func Agreeing[N int | int64](number N, one, several string) string {
-	if number == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprintf("%d %s", number, several)
+	return plural.Agreeing(number, one, several)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/reconcile"
 	"github.com/oncebox/oncebox/cmd/internal/statement"
+	"github.com/oncebox/oncebox/internal/repair/compare"
 	"github.com/oncebox/oncebox/internal/repair/payments"
 )
 
@@ -62,7 +63,7 @@ func weighed(t *testing.T, from export, records []string) string {
 	text := references.Replace(from.head + "\n" + strings.Join(from.rows, "\n") + from.end)
 	loaded, err := reconcile.Load(t.Context(), strings.NewReader(text), statement.Columns{})
 	require.NoError(t, err)
-	comparison := reconcile.Comparison{Export: loaded, Provider: "ours", Until: now, Sure: true}
+	comparison := compare.Comparison{Export: loaded, Provider: "ours", Until: now, Sure: true}
 	var said []string
 	for _, one := range records {
 		differences, proven := comparison.Compare(record(one))
@@ -70,9 +71,9 @@ func weighed(t *testing.T, from export, records []string) string {
 			said = append(said, "PROVEN")
 		}
 		for _, its := range differences {
-			if its.What == reconcile.Unequal {
+			if its.What == compare.Unequal {
 				said = append(said, its.Reported)
-			} else if its.What != reconcile.Unrecorded {
+			} else if its.What != compare.Unrecorded {
 				said = append(said, string(its.What))
 			}
 		}

@@ -13,7 +13,7 @@ import (
 // verdicts returns the differences for one record, without the ids.
 func verdicts(t *testing.T, from export, record string) string {
 	t.Helper()
-	return strings.Join(regexp.MustCompile(`PROVEN|repeated|unrecorded|reversed|unclear|missing`).FindAllString(compare(t, from, []string{record}, now), -1), " ")
+	return strings.Join(regexp.MustCompile(`PROVEN|repeated|unrecorded|reversed|unclear|missing`).FindAllString(verdictsOf(t, from, []string{record}, now), -1), " ")
 }
 
 // changed returns text with old replaced, and fails if there is no old.

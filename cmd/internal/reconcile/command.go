@@ -3,60 +3,21 @@ package reconcile
 import (
 	"context"
 	"fmt"
-	"maps"
+	"io"
 	"os"
 	"runtime/debug"
-	"slices"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/cmd/internal/statement"
-	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/money/currency"
+	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/repair/compare"
 	"github.com/oncebox/oncebox/internal/repair/payments"
-	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/store"
 )
-
-// maxDivergences limits the rows listed per verdict, so that one verdict cannot crowd out another. All are counted.
-const maxDivergences = 10_000
-
-type reconcileView struct {
-	Applied bool   `json:"applied"`
-	Format  string `json:"format"`
-	Rows    int    `json:"rows"`
-	// Compared counts records. Unknown counts export rows whose key or reference matches none of them.
-	Compared int `json:"compared"`
-	Unknown  int `json:"unknown"`
-	// Amounts counts calls whose stated amount was compared. Unchecked counts the others that have an effect, by reason.
-	Amounts   int                       `json:"amounts_compared"`
-	Unchecked map[payments.Obstacle]int `json:"amounts_unchecked,omitempty"`
-	Counts    map[Verdict]int           `json:"counts"`
-	Advice    map[Verdict]string        `json:"advice"`
-	Found     []divergenceView          `json:"found"`
-	// Held counts the records of that verdict by reason. Unexplained are some of the objects that no record explains after a restore.
-	Held        map[string]int `json:"held,omitempty"`
-	Unexplained []string       `json:"unexplained,omitempty"`
-}
-
-type divergenceView struct {
-	What      Verdict  `json:"what"`
-	Claim     string   `json:"claim"`
-	Consumer  string   `json:"consumer"`
-	State     string   `json:"state"`
-	Step      string   `json:"step"`
-	Operation string   `json:"operation"`
-	Reference string   `json:"reference"`
-	Objects   []string `json:"objects"`
-	Stated    string   `json:"stated,omitempty"`
-	Reported  string   `json:"reported,omitempty"`
-	Resolved  bool     `json:"resolved"`
-	Saga      string   `json:"saga,omitempty"`
-}
 
 const reconcileHelp = `Compare records with a payment provider's export; exit status 3 if they differ.
 
@@ -119,43 +80,43 @@ func Command() *cobra.Command {
 	flags.StringVar(&until, "until", "", "end of the export's data, as in 2026-01-02T15:04:05Z; later records do not count as missing")
 	columnFlags(command, &columns)
 	flags.BoolVar(&ignoreAmounts, "ignore-amounts", false, "compare no amounts, also for --apply")
-	flags.DurationVar(&since, "since", 7*24*time.Hour, "how far to look back")
+	flags.DurationVar(&since, "since", repair.DefaultReconcileSince, "how far to look back")
 	flags.BoolVar(&apply, "apply", false, "complete records that the export proves")
 	flags.StringSliceVar(&release, "release", nil, "after a restore: the consumers that have no outside effect but their calls to this provider")
 	flags.StringVar(&explained, "explained", "", "after a restore: a file of the ids that belong to no held record; --apply adds those that it completes")
-	cli.Changes(command, func(ctx context.Context, s *cli.Session, st recordStore, o cli.Order, _ []string) error {
+	cli.Changes(command, func(ctx context.Context, s *cli.Session, _ recordStore, o cli.Order, _ []string) (err error) {
 		if provider == "" || file == "" || since <= 0 {
 			return cli.WrongUse("--provider and --export are required, and --since must be positive")
 		}
 		if err := checkColumns(columns); err != nil {
 			return err
 		}
-		now, err := st.Now(ctx)
-		if err != nil {
-			return err
+		action := repair.Reconcile{Order: repair.Order{Who: o.Who, Why: o.Why}, Provider: provider, IgnoreAmounts: ignoreAmounts, Release: release}
+		if flags.Changed("since") {
+			action.Since = since
 		}
-		r := reconciliation{Page: s.Page, store: st, order: o, Comparison: Comparison{Provider: provider, Since: now.Add(-since), Sure: until != ""}}
-		r.IgnoreAmounts, r.restored = ignoreAmounts, restoration{release: release, hasSince: flags.Changed("since")}
-		if r.Sure {
-			if r.Until, err = endOfData(until, now); err != nil {
-				return err
-			}
+		if action.Until, err = cli.TimeFlag("until", until); err != nil {
+			return err
 		}
 		// An export is large and has no pointers: collecting more often costs little, and keeps the heap near its size.
 		defer debug.SetGCPercent(debug.SetGCPercent(30))
-		if err := r.load(ctx, file, columns); err != nil {
+		if action.Export, action.Saved, err = loadFile(ctx, file, columns); err != nil {
 			return err
-		}
-		if r.restored.explained, err = readExplanations(explained, r.Export, !o.Dry); err != nil {
-			return fmt.Errorf("--explained: %w", err)
 		}
 		if explained != "" {
-			s.Note("--explained: %s", r.restored.explained.summary())
+			list, err := readExplanations(explained, action.Export, !o.Dry)
+			if err != nil {
+				return fmt.Errorf("--explained: %w", err)
+			}
+			s.Note("--explained: %s", list.summary())
+			action.Explained, action.Explain = list.ids, list.add
 		}
-		if err := r.run(ctx); err != nil {
+		action.Progress = func(compared int) { s.Note("%s compared", cli.Counted(compared, "record")) }
+		result, err := cli.Perform(ctx, s, action, o.Dry)
+		if err != nil {
 			return err
 		}
-		return r.print()
+		return (&report{s.Page, action, result, viewOf(action.Export, result, !o.Dry)}).print()
 	})
 	// A dry run is the default.
 	dry := flags.Lookup("dry-run")
@@ -193,197 +154,24 @@ func checkColumns(columns statement.Columns) error {
 	return nil
 }
 
-// endOfData parses --until. It rejects a bare date, which has no zone and may or may not include that day.
-func endOfData(until string, now time.Time) (time.Time, error) {
-	end, err := cli.TimeFlag("until", until)
-	if err == nil && end.After(now) {
-		err = cli.WrongUse("--until is in the future: no data reach so far")
-	}
-	return end, err
-}
-
-// reconciliation is one comparison under way.
-type reconciliation struct {
-	cli.Page
-	Comparison
-	store recordStore
-	order cli.Order
-	left  int // differences that were not fixed
-	view  reconcileView
-
-	restored restoration
-}
-
-func (r *reconciliation) load(ctx context.Context, name string, columns statement.Columns) error {
+// loadFile reads an export, and when its file was saved.
+func loadFile(ctx context.Context, name string, columns statement.Columns) (*compare.Export, time.Time, error) {
 	file, err := os.Open(name)
 	if err != nil {
-		return err
+		return nil, time.Time{}, err
 	}
 	defer file.Close()
-	if !r.Sure {
-		about, err := file.Stat()
-		if err != nil {
-			return err
-		}
-		r.Until = about.ModTime()
-	}
-	if r.Export, err = Load(ctx, file, columns); err != nil {
-		return err
-	}
-	if r.Export.Unsaid > 0 && !r.order.Dry {
-		return fmt.Errorf("%s took effect: without took_effect or --status-column a declined payment would complete its order",
-			cli.Agreeing(r.Export.Unsaid, "row of the export does not say whether it", "rows of the export do not say whether they"))
-	}
-	r.view = reconcileView{
-		Applied: !r.order.Dry, Format: r.Export.Format, Rows: r.Export.Rows,
-		Counts: make(map[Verdict]int), Advice: make(map[Verdict]string), Found: []divergenceView{},
-	}
-	return nil
-}
-
-// run goes through the records page by page, and fetches the next while it compares one.
-func (r *reconciliation) run(ctx context.Context) error {
-	const page, tellEvery = 1000, 100_000
-	if err := r.findHeld(ctx); err != nil {
-		return err
-	}
-	var fetching sync.WaitGroup
-	defer fetching.Wait()
-	which := store.CallQuery{Provider: r.Provider, Since: r.Since}
-	next, err := r.store.ListCalled(ctx, which, page)
-	for ; err == nil && len(next) > 0; fetching.Wait() {
-		records := next
-		which.After = records[len(records)-1].ClaimID
-		fetching.Go(func() { next, err = r.store.ListCalled(ctx, which, page) })
-		for _, one := range records {
-			if err := r.compare(ctx, one); err != nil {
-				return err
-			}
-			if r.view.Compared++; r.view.Compared%tellEvery == 0 {
-				r.Note("%s compared", cli.Counted(r.view.Compared, "record"))
-			}
-		}
-	}
-	if err == nil {
-		err = r.decideHeld(ctx)
-	}
+	about, err := file.Stat()
 	if err != nil {
-		return err
+		return nil, time.Time{}, err
 	}
-	for one := range r.Rest() {
-		r.list(one, "completed", false)
-	}
-	return nil
+	export, err := Load(ctx, file, columns)
+	return export, about.ModTime(), err
 }
 
-func (r *reconciliation) compare(ctx context.Context, one store.RecordState) error {
-	r.learn(one)
-	differences, proven := r.Compare(one)
-	if proven {
-		return r.resolve(ctx, one, store.ResolveCompleted, differences)
-	}
-	return r.resolve(ctx, one, "", differences)
-}
-
-func (r *reconciliation) list(one Difference, state string, resolved bool) {
-	if !resolved {
-		r.left++
-	}
-	if r.view.Counts[one.What]++; r.view.Counts[one.What] <= maxDivergences {
-		r.view.Found = append(r.view.Found, divergenceView{
-			What: one.What, Claim: textOf(one.Claim), Saga: textOf(one.Saga), Consumer: one.Consumer, State: state, Step: one.Step, Operation: mask.Addresses(one.Operation),
-			Reference: one.Reference, Objects: one.Objects, Stated: one.Stated, Reported: one.Reported, Resolved: resolved,
-		})
-	}
-}
-
-func textOf(id dedup.ClaimID) string {
-	if id.IsZero() {
-		return ""
-	}
-	return id.String()
-}
-
-// noteLimits prints what the comparison could not check.
-func (r *reconciliation) noteLimits(matched int) {
-	counted := func(count int, one, several, rest string) {
-		if count > 0 {
-			r.Note("%s %s", cli.Agreeing(count, one, several), rest)
-		}
-	}
-	counted(r.Export.Unsaid, "row of the export does not say whether it", "rows of the export do not say whether they",
-		"took effect: such rows may be declined payments; name the column by --status-column")
-	counted(r.Export.Nameless, "row has", "rows have", "neither a key nor a reference")
-	counted(r.Indistinct, "row has", "rows have", "the key of another row and no object, which may mean a second payment; name the column by --object-column")
-	counted(r.Unlisted, "call was", "calls were", "not looked for: such an export has no row by which to find one")
-	for _, obstacle := range slices.Sorted(maps.Keys(r.Unweighed)) {
-		counted(r.Unweighed[obstacle], "call has", "calls have", "an amount that was not compared: "+string(obstacle))
-	}
-	for _, why := range slices.Sorted(maps.Keys(r.view.Held)) {
-		counted(r.view.Held[why], "record stays", "records stay", "held: "+why)
-	}
-	counted(r.restored.unsent, "dead letter is", "dead letters are", "released, but not sent again: see `oncebox dead causes`")
-	if r.Export.Gap != "" {
-		r.Note("the export is incomplete: %s", r.Export.Gap)
-	}
-	if matched == 0 && r.view.Rows > 0 && r.view.Compared > 0 {
-		r.Note("no row has a key or reference of these records, which does not mean that they are unpaid: " +
-			"handlers have to send provider.Reference along, and --reference-column says where it is")
-	}
-}
-
-// table lists the differences. It has columns for amounts only if a call has stated one.
-func (r *reconciliation) table() cli.Table {
-	rows := cli.Table{{"WHAT", "CLAIM", "CONSUMER", "STATE", "STEP", "OPERATION", "OBJECTS", "RESOLVED", "REFERENCE"}}
-	amounts := slices.ContainsFunc(r.view.Found, func(one divergenceView) bool { return one.Stated != "" })
-	if amounts {
-		rows[0] = append(rows[0], "STATED", "REPORTED")
-	}
-	sagas := len(r.restored.release) > 0 && slices.ContainsFunc(r.view.Found, func(one divergenceView) bool { return one.Saga != "" })
-	if sagas {
-		rows[0] = append(rows[0], "SAGA")
-	}
-	for _, one := range r.view.Found {
-		for i, object := range one.Objects {
-			one.Objects[i] = cli.Printable(object) // JSON would let some control characters pass
-		}
-		row := []any{one.What, one.Claim, one.Consumer, one.State, one.Step, one.Operation, strings.Join(one.Objects, " "), one.Resolved, one.Reference}
-		if amounts {
-			row = append(row, one.Stated, one.Reported)
-		}
-		if sagas {
-			row = append(row, one.Saga)
-		}
-		rows = append(rows, row)
-	}
-	return rows
-}
-
-func (r *reconciliation) print() error {
-	var matched int
-	matched, r.view.Unknown = r.Export.Matched()
-	r.view.Amounts, r.view.Unchecked = r.Weighed, r.Unweighed
-	r.noteLimits(matched)
-	parts := []any{
-		fmt.Sprintf("%s compared; %s to none of them (read as %s, %s)", cli.Counted(r.view.Compared, "record"),
-			cli.Agreeing(r.view.Unknown, "key of the export belongs", "keys of the export belong"), r.view.Format, cli.Counted(r.view.Rows, "row")),
-		r.table(),
-	}
-	for _, what := range Verdicts() {
-		if count := r.view.Counts[what]; count > 0 {
-			r.view.Advice[what] = what.Advice()
-			parts = append(parts, "", fmt.Sprintf("%d %s: %s", count, what, what.Advice()))
-		}
-	}
-	switch err := r.Print(r.view, parts...); {
-	case err != nil:
-		return err
-	case r.view.Compared == 0 && r.view.Rows > 0:
-		return cli.Found("nothing was compared: no call to a provider of this name was made since then; `oncebox records show` has the names")
-	case r.left == 0:
-		return nil
-	case r.view.Counts[Absent] == r.left && !r.Sure:
-		return cli.Found("%s not in the export; use --until to say where its data ends", cli.Agreeing(r.left, "call is", "calls are"))
-	}
-	return cli.Found("%s attention", cli.Agreeing(r.left, "difference needs", "differences need"))
+// Load reads an export in any format. It returns the errors of [statement.Read] and [compare.NewExport].
+func Load(ctx context.Context, from io.Reader, columns statement.Columns) (*compare.Export, error) {
+	return compare.NewExport(ctx, func(add func(payments.Row) error) (payments.Summary, error) {
+		return statement.Read(from, columns, add)
+	})
 }

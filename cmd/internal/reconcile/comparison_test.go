@@ -14,6 +14,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/statement"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/repair/compare"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -68,10 +69,10 @@ func table(head string) func(rows ...string) export {
 }
 
 var (
-	adyen    = table("Psp Reference,Merchant Reference,Type,Modification Reference,Modification Merchant Reference")
-	paypal   = table("Transaction ID,Invoice Number,Type,Status,Reference Txn ID,Gross")
-	payments = table("id,ours (metadata),Status,Amount Refunded")
-	plain    = table("object,idempotency_key,status")
+	adyen          = table("Psp Reference,Merchant Reference,Type,Modification Reference,Modification Merchant Reference")
+	paypal         = table("Transaction ID,Invoice Number,Type,Status,Reference Txn ID,Gross")
+	stripePayments = table("id,ours (metadata),Status,Amount Refunded")
+	plain          = table("object,idempotency_key,status")
 )
 
 // events are each a type, a key, an id, and perhaps a payment intent and a status.
@@ -92,13 +93,13 @@ func bank(rows ...string) export {
 	return export{"<BkToCstmrStmt>", "</BkToCstmrStmt>", rows}
 }
 
-func compare(t *testing.T, from export, records []string, until time.Time) string {
+func verdictsOf(t *testing.T, from export, records []string, until time.Time) string {
 	t.Helper()
 	text := references.Replace(from.head + "\n" + strings.Join(from.rows, "\n") + from.end)
 	loaded, err := reconcile.Load(t.Context(), strings.NewReader(text), statement.Columns{})
 	require.NoError(t, err)
-	comparison := reconcile.Comparison{Export: loaded, Provider: "ours", Until: until, Sure: true}
-	var found []reconcile.Difference
+	comparison := compare.Comparison{Export: loaded, Provider: "ours", Until: until, Sure: true}
+	var found []compare.Difference
 	var said []string
 	for _, one := range records {
 		differences, proven := comparison.Compare(record(one))
@@ -166,9 +167,9 @@ func TestCompare_JudgesAlikeInAnyOrder(t *testing.T) {
 
 		"an authorization and its capture are one":    {paid, paypal("X0,$A,General Authorization,Pending", "X1,$A,Website Payment,Completed,X0"), ""},
 		"a refund that names no payment":              {lost, paypal("X1,$A,Website Payment,Completed", "X2,$A,Payment Refund,Completed"), "reversed X1"},
-		"a list of payments misses no refund":         {paid + ", B refunds completed", payments("ch_1,$A,Refunded,5"), ""},
-		"and proves none":                             {"unresolved: A payments completed, A refunds unknown", payments("ch_1,$A,Refunded,5"), "unclear ch_1; unrecorded ch_1"},
-		"a card and a bank debit are two":             {paid, payments("ch_1,$A,Paid", "py_1,$A,Paid"), "repeated ch_1 py_1"},
+		"a list of payments misses no refund":         {paid + ", B refunds completed", stripePayments("ch_1,$A,Refunded,5"), ""},
+		"and proves none":                             {"unresolved: A payments completed, A refunds unknown", stripePayments("ch_1,$A,Refunded,5"), "unclear ch_1; unrecorded ch_1"},
+		"a card and a bank debit are two":             {paid, stripePayments("ch_1,$A,Paid", "py_1,$A,Paid"), "repeated ch_1 py_1"},
 		"an intent and its charge are one":            {paid, events("charge.succeeded,A-payments,ch_1,pi_1", "payment_intent.succeeded,A-payments,pi_1"), ""},
 		"a payment that the customer has confirmed":   {lost, events("payment_intent.requires_action,A-payments,pi_1", "charge.succeeded,,ch_1,pi_1"), "PROVEN; unrecorded pi_1"},
 		"another call's success is not ours":          {lost, events("charge.failed,A-payments,ch_1,pi_1", "charge.succeeded,other,ch_2,pi_1"), ""},
@@ -194,10 +195,10 @@ func TestCompare_JudgesAlikeInAnyOrder(t *testing.T) {
 	} {
 		t.Run(fact, func(t *testing.T) {
 			records := strings.Split(one.records, "; ")
-			require.Equal(t, one.want, compare(t, one.export, records, now))
+			require.Equal(t, one.want, verdictsOf(t, one.export, records, now))
 			slices.Reverse(records)
 			slices.Reverse(one.export.rows)
-			require.Equal(t, one.want, compare(t, one.export, records, now))
+			require.Equal(t, one.want, verdictsOf(t, one.export, records, now))
 		})
 	}
 }
@@ -205,6 +206,6 @@ func TestCompare_JudgesAlikeInAnyOrder(t *testing.T) {
 func TestCompare_ExpectsNothingThatIsNewerThanTheData(t *testing.T) {
 	t.Parallel()
 	for _, from := range []export{adyen(), adyen("P1,$A,Received"), adyen("P1,$A,Refused")} {
-		require.Empty(t, compare(t, from, []string{"completed: A payments completed"}, now.Add(-2*time.Hour)))
+		require.Empty(t, verdictsOf(t, from, []string{"completed: A payments completed"}, now.Add(-2*time.Hour)))
 	}
 }

@@ -11,25 +11,23 @@ import (
 	"unicode/utf8"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/repair/compare"
 )
 
 // explanations are the IDs in an export that are known to belong to no held record. They are kept in a file, since a record that was
 // completed after a restore has no calls by which a later run could find its payment.
 type explanations struct {
-	file  string // empty if there is none
+	file  string
 	isNew bool
 	idList
 }
 
 // maxExplainedBytes has room for the ID of each row of the largest export.
-const maxExplainedBytes = 64 * MaxRows
+const maxExplainedBytes = 64 * compare.MaxRows
 
 // readExplanations reads the file of --explained. Only a run that may write the file accepts a missing one, in a folder that exists.
-func readExplanations(file string, export *Export, mayCreate bool) (explanations, error) {
+func readExplanations(file string, export *compare.Export, mayCreate bool) (explanations, error) {
 	e := explanations{file: file}
-	if file == "" {
-		return e, nil
-	}
 	about, err := os.Stat(file)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && mayCreate:
@@ -63,16 +61,16 @@ func (e explanations) summary() string {
 	if len(e.unmatched) == 0 {
 		return text
 	}
-	text += fmt.Sprintf("; %s no row of the export: %s", cli.Agreeing(len(e.unmatched), "matches", "match"), strings.Join(e.unmatched[:min(len(e.unmatched), MaxObjects)], ", "))
-	if len(e.unmatched) > MaxObjects {
+	text += fmt.Sprintf("; %s no row of the export: %s", cli.Agreeing(len(e.unmatched), "matches", "match"), strings.Join(e.unmatched[:min(len(e.unmatched), compare.MaxObjects)], ", "))
+	if len(e.unmatched) > compare.MaxObjects {
 		text += ", and more"
 	}
 	return text
 }
 
-// add appends IDs to the file, if there is one.
+// add appends IDs to the file.
 func (e explanations) add(ids []string) error {
-	if e.file == "" || len(ids) == 0 {
+	if len(ids) == 0 {
 		return nil
 	}
 	file, err := os.OpenFile(e.file, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)

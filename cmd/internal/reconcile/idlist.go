@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/oncebox/oncebox/internal/repair/compare"
 )
 
 // idList is a list of payments and refunds that an operator has written.
@@ -25,7 +27,7 @@ var (
 // parseIDs reads a list. An ID may be any text, so the export decides what is one. The error names the first doubtful line.
 //
 // Invariant: an ID counts only if its line has nothing but IDs. A word beside an ID may say that the payment is not explained.
-func parseIDs(text string, export *Export) (idList, error) {
+func parseIDs(text string, export *compare.Export) (idList, error) {
 	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n", "\uFEFF", "", "\x1a", "").Replace(text), "\n")
 	candidates := make(map[string]bool)
 	for _, line := range lines {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/reconcile"
 	"github.com/oncebox/oncebox/cmd/internal/statement"
+	"github.com/oncebox/oncebox/internal/repair/compare"
 )
 
 func TestCompare_MissesOnlyCallsThatMustHaveMovedMoney(t *testing.T) {
@@ -18,9 +19,9 @@ func TestCompare_MissesOnlyCallsThatMustHaveMovedMoney(t *testing.T) {
 		missing    bool
 		operations string
 	}{
-		{"stripe-v1", payments(), true, "charges payment_intents payment_intents/*/confirm payment_intents/pi_Letters/capture charges/*/capture"},
+		{"stripe-v1", stripePayments(), true, "charges payment_intents payment_intents/*/confirm payment_intents/pi_Letters/capture charges/*/capture"},
 		{"stripe-v1", balance(), true, "refunds transfers payouts transfers/*/reversals"},
-		{"stripe-v1", payments(), false, "transfers payouts refunds"},
+		{"stripe-v1", stripePayments(), false, "transfers payouts refunds"},
 		{"stripe-v1", balance(), false, `invoiceitems account_links tax/calculations tax/transactions/create_reversal billing/meter_events payment_links
 			coupons accounts/*/external_accounts payment_intents/* charges/* refunds/* subscriptions subscription_schedules/*/cancel invoices/*/void
 			checkout/sessions billing_portal/sessions a_resource_of_next_year`},
@@ -32,7 +33,7 @@ func TestCompare_MissesOnlyCallsThatMustHaveMovedMoney(t *testing.T) {
 			loaded, err := reconcile.Load(t.Context(), strings.NewReader(one.from.head), statement.Columns{})
 			require.NoError(t, err)
 			made := record("completed: A " + operation + " completed " + one.provider)
-			found, _ := (&reconcile.Comparison{Export: loaded, Provider: one.provider, Until: now, Sure: true}).Compare(made)
+			found, _ := (&compare.Comparison{Export: loaded, Provider: one.provider, Until: now, Sure: true}).Compare(made)
 			require.Equal(t, one.missing, len(found) > 0, operation)
 		}
 	}
@@ -40,10 +41,10 @@ func TestCompare_MissesOnlyCallsThatMustHaveMovedMoney(t *testing.T) {
 
 func TestCompare_ACallOfStripeWithoutMoneyDoesNotCloudThePaymentOfItsStep(t *testing.T) {
 	t.Parallel()
-	from := payments("ch_1,$A,Paid")
+	from := stripePayments("ch_1,$A,Paid")
 	loaded, err := reconcile.Load(t.Context(), strings.NewReader(references.Replace(from.head+"\n"+from.rows[0])), statement.Columns{})
 	require.NoError(t, err)
 	made := record("unresolved: A tax/calculations completed stripe-v1, A payment_intents unknown stripe-v1")
-	_, proven := (&reconcile.Comparison{Export: loaded, Provider: "stripe-v1"}).Compare(made)
+	_, proven := (&compare.Comparison{Export: loaded, Provider: "stripe-v1"}).Compare(made)
 	require.True(t, proven)
 }

@@ -65,7 +65,7 @@ func restoredSagas(ctx context.Context, s *cli.Session) (ids []dedup.ClaimID, re
 
 // settledSagas is cli.ParkedByRestore without the instances that an answer moves on. It waits for those.
 func settledSagas(ctx context.Context, st restoredSagaStore) ([]store.Saga, error) {
-	all, err := cli.ParkedByRestore(ctx, st)
+	all, err := triage.ParkedByRestore(ctx, roles.Of(st))
 	if err != nil || !slices.ContainsFunc(all, func(one store.Saga) bool { return one.Awaiting }) {
 		return all, err
 	}
@@ -83,7 +83,7 @@ func settledSagas(ctx context.Context, st restoredSagaStore) ([]store.Saga, erro
 		}
 	}
 	deadline.Sleep(ctx, answerWithin)
-	all, err = cli.ParkedByRestore(ctx, st)
+	all, err = triage.ParkedByRestore(ctx, roles.Of(st))
 	return slices.DeleteFunc(all, func(one store.Saga) bool { return versions[one.ID] != one.Version }), err
 }
 

@@ -97,3 +97,11 @@ func answer(ctx context.Context, st answering, by store.Consumer, command *messa
 	}
 	return st.Append(ctx, encoded)
 }
+
+// Decision returns the order to resolve a record, provided that the record has not changed.
+func Decision(one store.RecordState, verb store.Verb, who, why string) store.Resolution {
+	return store.Resolution{
+		ClaimID: one.ClaimID, Seen: one.Record.LockVersion, Generation: one.Record.Generation, Verb: verb,
+		Retention: one.Consumer.Retention, Who: who, Why: why,
+	}
+}

@@ -1,4 +1,4 @@
-package reconcile
+package compare
 
 // pieces has a value for each row, by its position. Growing copies nothing, and a piece of zero values takes no memory.
 type pieces[T comparable] []*[rowsInPiece]T

@@ -1,4 +1,4 @@
-package reconcile
+package compare
 
 import (
 	"context"
@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair/payments"
 	"github.com/oncebox/oncebox/internal/sagas/ending"
 	"github.com/oncebox/oncebox/internal/stored/parked"
+	"github.com/oncebox/oncebox/internal/text/plural"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -21,21 +21,15 @@ import (
 // Invariant: one is released only if the export covers all that was lost, and each effect in it belongs to another record. That holds
 // whatever keys and references the lost calls had.
 type restoration struct {
-	// release names the consumers whose records may be released.
-	release   []string
-	explained explanations
-	held      []*held
-	// hasSince means that the operator has said how far back the export reaches.
-	hasSince bool
+	held []*held
 	// until is the latest time up to which records may be lost.
 	until time.Time
 	// habits are by consumer, from completed records, and kinds by kindOf, from held ones.
 	habits, kinds map[string]*habits
 	// last is when the latest payment that the backup knows was made, and reached when the latest of them that is in the export.
 	last, reached time.Time
-	// kept is for [store.RedriveOrder].KeptBefore, and unsent counts the letters that the store can't redrive.
-	kept   time.Duration
-	unsent int
+	// kept is for [store.RedriveOrder].KeptBefore.
+	kept time.Duration
 }
 
 // held is a record that a restore holds.
@@ -61,16 +55,15 @@ func habitsOf(all map[string]*habits, name string) *habits {
 func (r *reconciliation) findHeld(ctx context.Context) error {
 	const page = 1000
 	r.restored.habits, r.restored.kinds = make(map[string]*habits), make(map[string]*habits)
-	r.Export.markExplained(r.restored.explained.ids)
-	watched, can := r.store.(store.Watched)
-	if !can {
+	r.Export.markExplained(r.order.Explained)
+	if r.store.Watched == nil {
 		return nil
 	}
-	whole, err := watched.Overview(ctx)
+	whole, err := r.store.Watched.Overview(ctx)
 	for _, of := range whole.Consumers {
 		for skip, more := 0, of.Unresolved > 0 && !of.Shadow; more && err == nil; skip += page {
 			var some []store.Unresolved
-			some, err = r.store.Unresolved(ctx, of.Name, 0, skip, page)
+			some, err = r.store.Resolver.Unresolved(ctx, of.Name, 0, skip, page)
 			more = len(some) == page
 			for _, one := range some {
 				if err == nil && parked.IsRestored(one.Reason) {
@@ -83,7 +76,7 @@ func (r *reconciliation) findHeld(ctx context.Context) error {
 }
 
 func (r *reconciliation) hold(ctx context.Context, one store.Unresolved) error {
-	record, err := r.store.FindRecord(ctx, one.ClaimID)
+	record, err := r.store.RecordLister.FindRecord(ctx, one.ClaimID)
 	if err != nil || record.Record.LockVersion != one.Record.LockVersion {
 		return err
 	}
@@ -96,7 +89,7 @@ func (r *reconciliation) hold(ctx context.Context, one store.Unresolved) error {
 
 // learn notes what a compared record says about its consumer, and about how far back the export reaches.
 func (r *reconciliation) learn(record store.RecordState) {
-	if len(r.restored.held)+len(r.restored.release) == 0 {
+	if len(r.restored.held)+len(r.order.Release) == 0 {
 		return
 	}
 	of := habitsOf(r.restored.habits, record.Consumer.Name)
@@ -138,14 +131,12 @@ func (r *reconciliation) decideHeld(ctx context.Context) error {
 	for _, one := range all {
 		r.search(one)
 	}
-	if err := r.turnBackRefunded(ctx); err != nil || len(all)+len(r.restored.release) == 0 {
+	if err := r.turnBackRefunded(ctx); err != nil || len(all)+len(r.order.Release) == 0 {
 		return err
 	}
-	left, reasons := r.Export.unexplained(r.restored.explained.ids), make(map[string]int)
-	r.view.Compared += len(all)
-	for _, object := range left.objects {
-		r.view.Unexplained = append(r.view.Unexplained, cli.Printable(object))
-	}
+	left, reasons := r.Export.unexplained(r.order.Explained), make(map[string]int)
+	r.result.Compared += len(all)
+	r.result.Unexplained, r.result.Held = left.objects, reasons
 	for _, one := range all {
 		var verb store.Verb
 		switch {
@@ -162,13 +153,13 @@ func (r *reconciliation) decideHeld(ctx context.Context) error {
 			verb, one.differences = store.ResolveReopened, []Difference{one.difference(Lacking)}
 			if why := r.mayBeHidden(one, left); why != "" {
 				verb, one.differences[0].What = "", Held
-				if reasons[why]++; !slices.Contains(r.restored.release, one.Consumer.Name) { // it may have nothing to do with this provider
+				if reasons[why]++; !slices.Contains(r.order.Release, one.Consumer.Name) { // it may have nothing to do with this provider
 					continue
 				}
 			}
 		}
-		if verb == store.ResolveCompleted && !r.order.Dry {
-			if err := r.restored.explained.add(r.newlyExplained(one.differences)); err != nil {
+		if verb == store.ResolveCompleted && !r.order.Dry && r.order.Explain != nil {
+			if err := r.order.Explain(r.newlyExplained(one.differences)); err != nil {
 				return err
 			}
 		}
@@ -176,9 +167,9 @@ func (r *reconciliation) decideHeld(ctx context.Context) error {
 			return err
 		}
 	}
-	if r.view.Held = reasons; left.refunds > 0 && len(r.restored.release) > 0 {
-		r.left += left.refunds
-		r.Note("%s to no record yet: unless its saga is turning back, find out whose it is before you retry sagas", cli.Agreeing(left.refunds, "refund belongs", "refunds belong"))
+	if len(r.order.Release) > 0 {
+		r.result.StrayRefunds = left.refunds
+		r.result.Left += left.refunds
 	}
 	return nil
 }
@@ -187,7 +178,7 @@ func (r *reconciliation) decideHeld(ctx context.Context) error {
 func (r *reconciliation) newlyExplained(differences []Difference) (ids []string) {
 	for _, one := range differences {
 		for _, id := range one.Objects {
-			if id != "?" && !r.restored.explained.ids[id] {
+			if id != "?" && !r.order.Explained[id] {
 				ids = append(ids, id)
 			}
 		}
@@ -256,9 +247,9 @@ func (r *reconciliation) mayBeHidden(one *held, left unexplained) string {
 	onlyPays := isStep && len(alike.runs) > 0 && !alike.any(leaves) // a step has one handler, and a consumer may have several
 	isUnknown := len(alike.runs)+len(completed.runs) == 0 || isStep && isCompensation(one.as.Key)
 	switch {
-	case !slices.Contains(r.restored.release, one.Consumer.Name):
+	case !slices.Contains(r.order.Release, one.Consumer.Name):
 		return fmt.Sprintf("--release does not name their consumer, %q", one.Consumer.Name)
-	case !r.restored.hasSince:
+	case !r.order.HasSince:
 		return "--since must say how far back the export reaches, which is to before the backup"
 	case !r.Sure || r.Until.Before(r.restored.until):
 		return "--until must say that the export reaches " + r.restored.until.Add(time.Second).Format(time.RFC3339)
@@ -287,14 +278,14 @@ func (r *reconciliation) mayPrecedeExport(made store.MadeCall) bool {
 func (u unexplained) String() string {
 	return fmt.Sprintf("the export has %s and %s that no record explains, such as %s; let the sagas go on first, "+
 		"and add those that belong to no held record to the file of --explained",
-		cli.Counted(u.payments, "payment"), cli.Counted(u.refunds, "refund"), cli.Printable(strings.Join(u.objects[:min(len(u.objects), MaxObjects)], " ")))
+		plural.Counted(u.payments, "payment"), plural.Counted(u.refunds, "refund"), strings.Join(u.objects[:min(len(u.objects), MaxObjects)], " "))
 }
 
 // resolve lists the differences of a record, and applies a decision unless that is empty.
 func (r *reconciliation) resolve(ctx context.Context, one store.RecordState, verb store.Verb, differences []Difference) error {
 	resolved := false
 	if verb != "" && !r.order.Dry {
-		_, err := ending.Resolve(ctx, r.store, one, cli.ResolutionOf(one, verb, r.order))
+		_, err := ending.Resolve(ctx, r.store.Resolver, one, ending.Decision(one, verb, r.order.Who, r.order.Why))
 		if err != nil && !errors.Is(err, dedup.ErrLeaseLost) { // else it has changed meanwhile
 			return err
 		}
@@ -307,7 +298,7 @@ func (r *reconciliation) resolve(ctx context.Context, one store.RecordState, ver
 	}
 	for _, found := range differences {
 		found.Saga = one.Saga
-		r.list(found, cli.StateOf(one), resolved)
+		r.list(Finding{Difference: found, Record: one.Record, At: one.Now, Resolved: resolved})
 	}
 	return nil
 }
@@ -315,8 +306,8 @@ func (r *reconciliation) resolve(ctx context.Context, one store.RecordState, ver
 // redrive sends the message of a released record again. A request, a job and a step have none, and come back by themselves.
 func (r *reconciliation) redrive(ctx context.Context, claim dedup.ClaimID) error {
 	const lettersPerClaim = 100
-	st, can := r.store.(store.Repairs)
-	if !can {
+	st := r.store.Repairs
+	if st == nil {
 		return nil
 	}
 	letters, err := st.ListLetters(ctx, store.LetterQuery{ClaimID: claim, Class: dedup.ClassIndeterminate}, lettersPerClaim)
@@ -327,7 +318,7 @@ func (r *reconciliation) redrive(ctx context.Context, claim dedup.ClaimID) error
 			r.restored.kept = max(r.restored.kept, kept)
 		case errors.Is(err, store.ErrNoLetter), errors.Is(err, store.ErrClaimTaken): // another copy has run it
 		case errors.Is(err, store.ErrMessage), errors.Is(err, errors.ErrUnsupported):
-			r.restored.unsent++
+			r.result.Unsent++
 		default:
 			return err
 		}

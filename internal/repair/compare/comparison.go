@@ -1,4 +1,4 @@
-package reconcile
+package compare
 
 import (
 	"cmp"
@@ -14,7 +14,7 @@ import (
 
 // Comparison compares records with an export. It is not safe for concurrent use.
 type Comparison struct {
-	// Export is the provider's export. It cannot be reused for another comparison. Required.
+	// Export is the provider's export. The comparison leaves marks in it. Required.
 	Export *Export
 	// Provider is the name of the provider's profile. Required.
 	Provider string
@@ -25,6 +25,12 @@ type Comparison struct {
 	// IgnoreAmounts compares calls as if none had stated an amount.
 	IgnoreAmounts bool
 
+	Coverage
+	undone []undone
+}
+
+// Coverage says what a comparison could check.
+type Coverage struct {
 	// Unlisted counts calls that this format never lists, such as creating a customer.
 	Unlisted int
 	// Indistinct counts a call's additional rows without an object ID, which may or may not be second payments.
@@ -32,8 +38,6 @@ type Comparison struct {
 	// Weighed counts calls whose amount was compared, and Unweighed those for which the export does not tell it.
 	Weighed   int
 	Unweighed map[payments.Obstacle]int
-
-	undone []undone
 }
 
 // undone is a completed record's payment that was refunded or cancelled, perhaps by a record not yet compared. It is

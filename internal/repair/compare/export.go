@@ -1,15 +1,13 @@
-package reconcile
+package compare
 
 import (
 	"bytes"
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"io"
 	"iter"
 	"slices"
 
-	"github.com/oncebox/oncebox/cmd/internal/statement"
 	"github.com/oncebox/oncebox/internal/repair/payments"
 )
 
@@ -79,12 +77,12 @@ func linkOf(by relation, text string) link {
 
 func compareLinks(a, b link) int { return bytes.Compare(a.digest[:], b.digest[:]) }
 
-// Load reads a statement. It returns the errors of [statement.Read] and ctx, or an error if the statement exceeds
+// NewExport indexes the rows that read passes to add. It returns the errors of read and ctx, or an error if the rows exceed
 // [MaxRows] or [MaxNames].
-func Load(ctx context.Context, from io.Reader, columns statement.Columns) (e *Export, err error) {
+func NewExport(ctx context.Context, read func(add func(payments.Row) error) (payments.Summary, error)) (e *Export, err error) {
 	e = &Export{states: make(map[string]payments.State)}
 	var tried pieces[payments.Try]
-	e.Summary, err = statement.Read(from, columns, func(one payments.Row) error {
+	e.Summary, err = read(func(one payments.Row) error {
 		if len(e.rows) == MaxRows || e.links > MaxNames {
 			return fmt.Errorf("it has more than %d rows, or %d keys, references and ids: export a shorter time", MaxRows, MaxNames)
 		}
@@ -184,6 +182,13 @@ func (e *Export) ObjectsAmong(texts map[string]bool) map[string]bool {
 		}
 	}
 	return found
+}
+
+// forgetComparison removes the marks that an earlier comparison has left.
+func (e *Export) forgetComparison() {
+	for i := range e.rows {
+		e.rows[i].marks &= named
+	}
 }
 
 // markExplained lets the refunds with these IDs count as ours.

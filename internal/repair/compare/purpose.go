@@ -1,4 +1,4 @@
-package reconcile
+package compare
 
 import (
 	"github.com/oncebox/oncebox/internal/money/operations"

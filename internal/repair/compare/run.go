@@ -1,0 +1,136 @@
+package compare
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/text/plural"
+	"github.com/oncebox/oncebox/store"
+)
+
+// maxDivergences limits the findings listed per verdict, so that one verdict cannot crowd out another. All are counted.
+const maxDivergences = 10_000
+
+// Order says what [Run] may change. The action Reconcile describes its fields.
+type Order struct {
+	Who, Why string
+	Dry      bool
+	// HasSince means that the operator has said how far back the export reaches.
+	HasSince  bool
+	Release   []string
+	Explained map[string]bool
+	Explain   func(ids []string) error
+	Progress  func(compared int)
+}
+
+// Finding is a difference, and what became of it.
+type Finding struct {
+	Difference
+	// Record is the record as it was at the time At, before any change. It is zero for the verdict [Compensated].
+	Record   dedup.Record
+	At       time.Time
+	Resolved bool
+}
+
+// Result is what [Run] has found and done.
+type Result struct {
+	Coverage
+	// Compared counts records. Matched counts the rows that belong to one of them, and Unknown the payments and refunds that don't.
+	Compared, Matched, Unknown int
+	// Counts has all differences, and Found up to 10,000 of each verdict.
+	Counts map[Verdict]int
+	Found  []Finding
+	// Left counts what still needs an operator.
+	Left int
+	// Held counts the records that stay held after a restore, by reason. A reason may quote IDs of the export.
+	Held map[string]int
+	// Unexplained are up to 10,000 IDs that no record explains after a restore.
+	Unexplained []string
+	// StrayRefunds counts the unexplained refunds, which must be cleared up before sagas are retried.
+	StrayRefunds int
+	// Unsent counts the dead letters of released records that the store can't redrive.
+	Unsent int
+}
+
+// reconciliation is one run under way.
+type reconciliation struct {
+	Comparison
+	store    *roles.Store
+	order    Order
+	result   Result
+	restored restoration
+}
+
+// Run compares the records of a store, which needs the roles RecordLister and Resolver. An export serves one run at a time.
+// Only a dry run accepts payments without a status. What was changed before an error stays.
+func Run(ctx context.Context, st *roles.Store, comparison Comparison, order Order) (Result, error) {
+	r := reconciliation{Comparison: comparison, store: st, order: order, result: Result{Counts: make(map[Verdict]int)}}
+	if r.Export.Unsaid > 0 && !r.order.Dry {
+		return Result{}, fmt.Errorf("%s took effect: without took_effect or --status-column a declined payment would complete its order",
+			plural.Agreeing(r.Export.Unsaid, "row of the export does not say whether it", "rows of the export do not say whether they"))
+	}
+	r.Export.forgetComparison()
+	err := r.run(ctx)
+	r.result.Coverage = r.Coverage
+	r.result.Matched, r.result.Unknown = r.Export.Matched()
+	return r.result, err
+}
+
+// run goes through the records page by page, and fetches the next while it compares one.
+func (r *reconciliation) run(ctx context.Context) error {
+	const page, tellEvery = 1000, 100_000
+	if err := r.findHeld(ctx); err != nil {
+		return err
+	}
+	var fetching sync.WaitGroup
+	defer fetching.Wait()
+	which := store.CallQuery{Provider: r.Provider, Since: r.Since}
+	next, err := r.store.RecordLister.ListCalled(ctx, which, page)
+	for ; err == nil && len(next) > 0; fetching.Wait() {
+		records := next
+		which.After = records[len(records)-1].ClaimID
+		fetching.Go(func() { next, err = r.store.RecordLister.ListCalled(ctx, which, page) })
+		for _, one := range records {
+			if err := r.compare(ctx, one); err != nil {
+				return err
+			}
+			r.result.Compared++
+			if r.result.Compared%tellEvery == 0 && r.order.Progress != nil {
+				r.order.Progress(r.result.Compared)
+			}
+		}
+	}
+	if err == nil {
+		err = r.decideHeld(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	for one := range r.Rest() {
+		r.list(Finding{Difference: one, Record: dedup.Record{Status: dedup.Completed}})
+	}
+	return nil
+}
+
+func (r *reconciliation) compare(ctx context.Context, one store.RecordState) error {
+	r.learn(one)
+	differences, proven := r.Compare(one)
+	if proven {
+		return r.resolve(ctx, one, store.ResolveCompleted, differences)
+	}
+	return r.resolve(ctx, one, "", differences)
+}
+
+func (r *reconciliation) list(one Finding) {
+	if !one.Resolved {
+		r.result.Left++
+	}
+	r.result.Counts[one.What]++
+	if r.result.Counts[one.What] <= maxDivergences {
+		r.result.Found = append(r.result.Found, one)
+	}
+}
