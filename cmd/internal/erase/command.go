@@ -1,15 +1,16 @@
 package erase
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/repair/erasure"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -38,65 +39,39 @@ It needs the grants for an eraser; --dry-run works with those of a reader.`
 
 // Command returns `oncebox erase`.
 func Command() *cobra.Command {
-	var chosen options
+	var action repair.Erase
 	command := &cobra.Command{
 		Use: "erase [identifier...]", Short: "Erase one person's data, and list what remains", Long: help, Args: cobra.ArbitraryArgs,
 		Example: "  oncebox erase customer-4711 c4711@example.com --dry-run\n  oncebox erase --why 'request 2291' < identifiers.txt",
 	}
 	flags := command.Flags()
-	flags.BoolVar(&chosen.drop, "drop", false, "also drop the person's dead, deferred, parked and delayed messages; they are never delivered")
-	flags.StringSliceVar(&chosen.include, "include", nil, "IDs of near or unsearched matches that are the person's, separated by commas")
-	flags.DurationVar(&chosen.wait, "wait", 10*time.Second, "how long to wait for relays, so that the person's published messages can go")
-	return cli.Changes(command, func(ctx context.Context, s *cli.Session, st store.Erasing, o cli.Order, args []string) error {
+	flags.BoolVar(&action.Drop, "drop", false, "also drop the person's dead, deferred, parked and delayed messages; they are never delivered")
+	flags.StringSliceVar(&action.Include, "include", nil, "IDs of near or unsearched matches that are the person's, separated by commas")
+	flags.DurationVar(&action.Wait, "wait", repair.DefaultEraseWait, "how long to wait for relays, so that the person's published messages can go")
+	return cli.Changes(command, func(ctx context.Context, s *cli.Session, _ store.Erasing, o cli.Order, args []string) error {
 		person, err := personOf(args, command.InOrStdin())
 		if err != nil {
 			return cli.WrongUse("%w", err)
 		}
-		if checking, can := st.(store.Checking); can && !o.Dry {
-			if err := checking.Check(ctx, store.UseEraser); err != nil {
-				return err
+		action.Who, action.Why, action.Person = o.Who, o.Why, person
+		action.Wait = cmp.Or(action.Wait, -1) // zero would be the default
+		result, err := cli.Perform(ctx, s, action, o.Dry)
+		if result == nil {
+			return err
+		}
+		if err := errors.Join(err, printResult(s, result, o.Dry)); err != nil {
+			return err
+		}
+		for i, id := range action.Include {
+			if !result.Included[id] {
+				s.Note("ID %d of --include names nothing", i+1)
 			}
 		}
-		o.Who, o.Why = person.without(o.Who), person.without(o.Why)
-		return (&erasure{Order: o, options: chosen, store: st, person: person, note: s.Note}).report(ctx, s)
-	})
-}
-
-// without returns an operator's words as the trail may keep them.
-func (p *Person) without(words string) string {
-	if words = p.Redact(words, " "); len(words) > 255 { // the replacement is longer than some identifiers
-		return Redacted
-	}
-	return words
-}
-
-// noteTimeout bounds the entry of an erasure that was interrupted.
-const noteTimeout = 10 * time.Second
-
-// report runs the erasure, records it even if it has failed, and prints its findings.
-func (e *erasure) report(ctx context.Context, s *cli.Session) error {
-	failed := e.run(ctx)
-	summary := fmt.Sprintf("%d erased, %d remaining, %d unsearched, %d near", e.counts[erased], e.counts[remains], e.counts[unsearched], e.counts[near])
-	if failed != nil {
-		summary += ", interrupted"
-	}
-	if !e.Dry {
-		noting, cancel := context.WithTimeout(context.WithoutCancel(ctx), noteTimeout)
-		defer cancel()
-		failed = errors.Join(failed, e.store.NoteErasure(noting, e.Who, e.Why, summary))
-	}
-	if err := errors.Join(failed, e.print(s, summary)); err != nil {
-		return err
-	}
-	for i, id := range e.include {
-		if !e.included[id] {
-			s.Note("ID %d of --include names nothing", i+1)
+		if left := result.Counts[erasure.Remains] + result.Counts[erasure.NotSearched]; left > 0 {
+			return cli.Found("%s; see the list, then run this again", cli.Agreeing(left, "piece remains", "pieces remain"))
 		}
-	}
-	if left := e.counts[remains] + e.counts[unsearched]; left > 0 {
-		return cli.Found("%s; see the list, then run this again", cli.Agreeing(left, "piece remains", "pieces remain"))
-	}
-	return nil
+		return nil
+	})
 }
 
 // view is the result of an erasure.
@@ -111,39 +86,43 @@ type view struct {
 }
 
 type findingView struct {
-	Result result     `json:"result"`
-	Kind   string     `json:"kind"`
-	ID     string     `json:"id"`
-	Fields []string   `json:"fields"`
-	Stays  store.Stay `json:"stays,omitempty"`
-	Why    string     `json:"why,omitempty"`
+	Result erasure.Outcome `json:"result"`
+	Kind   string          `json:"kind"`
+	ID     string          `json:"id"`
+	Fields []string        `json:"fields"`
+	Stays  store.Stay      `json:"stays,omitempty"`
+	Why    string          `json:"why,omitempty"`
 }
 
-func (e *erasure) print(s *cli.Session, summary string) error {
-	whole := view{e.Dry, e.counts[erased], e.counts[remains], e.counts[unsearched], e.counts[near], e.emptied, []findingView{}}
+func printResult(s *cli.Session, e *erasure.Result, dry bool) error {
+	if e.Restored != nil {
+		s.Note("published messages stay until `oncebox outbox reset`: %v", e.Restored)
+	}
+	whole := view{dry, e.Counts[erasure.Erased], e.Counts[erasure.Remains], e.Counts[erasure.NotSearched], e.Counts[erasure.NearMatch], e.Published, []findingView{}}
 	rows := cli.Table{{"RESULT", "WHAT", "ID", "IN", "WHY"}}
-	for _, shown := range []result{erased, near, unsearched, remains} {
-		for _, one := range e.listed {
-			if one.result != shown {
+	for _, shown := range []erasure.Outcome{erasure.Erased, erasure.NearMatch, erasure.NotSearched, erasure.Remains} {
+		for _, one := range e.Findings {
+			if one.Outcome != shown {
 				continue
 			}
-			found := findingView{one.result, one.kind, one.id, append([]string{}, one.fields...), one.stays, why(one)}
-			if e.restored && (one.stays == store.StaysPublished || one.stays == store.StaysUnpublished) {
+			found := findingView{one.Outcome, one.Kind, one.ID, append([]string{}, one.Fields...), one.Stays, why(one)}
+			if e.Restored != nil && (one.Stays == store.StaysPublished || one.Stays == store.StaysUnpublished) {
 				found.Why = "the outbox was restored: run `oncebox outbox reset`, and wait for a relay"
 			}
 			whole.Findings = append(whole.Findings, found)
-			if rows = append(rows, []any{found.Result, found.Kind, found.ID, cli.OrDash(strings.Join(found.Fields, ",")), found.Why}); e.Dry && shown == erased {
+			rows = append(rows, []any{found.Result, found.Kind, found.ID, cli.OrDash(strings.Join(found.Fields, ",")), found.Why})
+			if dry && shown == erasure.Erased {
 				rows[len(rows)-1][0] = "would erase"
 			}
 		}
-		if e.counts[shown] > mostListed {
-			s.Note("%s: only the first %d of %d are listed", shown, mostListed, e.counts[shown])
+		if e.Counts[shown] > erasure.MaxListed {
+			s.Note("%s: only the first %d of %d are listed", shown, erasure.MaxListed, e.Counts[shown])
 		}
 	}
-	if e.Dry {
-		return s.Print(whole, rows, "a run would delete all published messages, and end with "+summary)
+	if dry {
+		return s.Print(whole, rows, "a run would delete all published messages, and end with "+e.Summary)
 	}
-	return s.Print(whole, rows, summary+"; "+cli.Counted(e.emptied, "published message")+" deleted, including those of other people")
+	return s.Print(whole, rows, e.Summary+"; "+cli.Counted(e.Published, "published message")+" deleted, including those of other people")
 }
 
 var reasons = map[store.Stay]string{
@@ -159,16 +138,16 @@ var reasons = map[store.Stay]string{
 	store.StaysSampled:     "pg_stats has a sample: run `oncebox migrate up`, or see docs/security.md",
 }
 
-func why(one finding) string {
+func why(one erasure.Finding) string {
 	switch {
-	case one.result == near:
+	case one.Outcome == erasure.NearMatch:
 		return "part of a longer identifier, or a short number: if it is the person's, add its ID to --include"
-	case one.result == unsearched && one.cause != nil:
-		return one.cause.Error()
-	case one.result == unsearched:
+	case one.Outcome == erasure.NotSearched && one.Cause != nil:
+		return one.Cause.Error()
+	case one.Outcome == erasure.NotSearched:
 		return "compressed in another format than gzip or zlib, or too large or deep: if it is the person's, add its ID to --include"
-	case one.result == remains:
-		return reasons[one.stays]
+	case one.Outcome == erasure.Remains:
+		return reasons[one.Stays]
 	}
 	return ""
 }

@@ -12,10 +12,11 @@ import (
 	"golang.org/x/text/transform"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/repair/erasure"
 )
 
 // personOf reads standard input if there are no arguments, or "-" is one of them.
-func personOf(args []string, in io.Reader) (*Person, error) {
+func personOf(args []string, in io.Reader) (*erasure.Person, error) {
 	identifiers := slices.DeleteFunc(slices.Clone(args), func(one string) bool { return one == "-" })
 	if len(identifiers) < len(args) || len(args) == 0 && !cli.IsTerminal(in) {
 		listed, err := readIdentifiers(in)
@@ -24,7 +25,7 @@ func personOf(args []string, in io.Reader) (*Person, error) {
 		}
 		identifiers = append(identifiers, listed...)
 	}
-	return NewPerson(identifiers)
+	return erasure.NewPerson(identifiers)
 }
 
 // severalCells matches a line of a table. A comma before a space is part of a name, as in "Müller, Jürgen".
@@ -44,10 +45,10 @@ var doubtfulLines = []struct {
 // readIdentifiers reads a list as editors and spreadsheets save it. It refuses a line with several cells: searching
 // for that as a whole would find nothing, and pass for an erasure.
 func readIdentifiers(in io.Reader) (identifiers []string, _ error) {
-	const most = mostIdentifiers * (mostBytes + 2)
+	const most = erasure.MaxIdentifiers * (erasure.MaxBytes + 2)
 	text, err := io.ReadAll(io.LimitReader(transform.NewReader(in, unicode.BOMOverride(transform.Nop)), most+1))
 	if err != nil || len(text) > most {
-		return nil, errors.Join(fmt.Errorf("standard input must have up to %d identifiers, one on each line", mostIdentifiers), err)
+		return nil, errors.Join(fmt.Errorf("standard input must have up to %d identifiers, one on each line", erasure.MaxIdentifiers), err)
 	}
 	for i, line := range strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), "\n") {
 		line = strings.Trim(strings.TrimSpace(line), ",;\t \ufeff")

@@ -1,4 +1,4 @@
-package erase
+package erasure
 
 import (
 	"bytes"
@@ -29,9 +29,9 @@ const (
 
 // Limits of identifiers. A shorter one would be found in any binary data by chance.
 const (
-	leastRunes      = 4
-	mostBytes       = 1024
-	mostIdentifiers = 100
+	leastRunes     = 4
+	MaxBytes       = 1024
+	MaxIdentifiers = 100
 )
 
 // Person finds the identifiers of one person. It is safe for concurrent use.
@@ -44,10 +44,10 @@ type Person struct {
 
 // NewPerson takes 1 to 100 identifiers of 4 characters to 1,024 bytes, in UTF-8. Its errors repeat none of them.
 func NewPerson(identifiers []string) (*Person, error) {
-	if len(identifiers) < 1 || len(identifiers) > mostIdentifiers {
-		return nil, fmt.Errorf("takes 1 to %d identifiers, not %d", mostIdentifiers, len(identifiers))
+	if len(identifiers) < 1 || len(identifiers) > MaxIdentifiers {
+		return nil, fmt.Errorf("takes 1 to %d identifiers, not %d", MaxIdentifiers, len(identifiers))
 	}
-	p := &Person{shortest: mostBytes, ascii: true}
+	p := &Person{shortest: MaxBytes, ascii: true}
 	for i, one := range identifiers {
 		one = norm.NFC.String(strings.TrimSpace(one))
 		runes := utf8.RuneCountInString(one)
@@ -56,8 +56,8 @@ func NewPerson(identifiers []string) (*Person, error) {
 			return nil, fmt.Errorf("identifier %d is not in UTF-8", i+1)
 		case strings.ContainsFunc(one, isHidden):
 			return nil, fmt.Errorf("identifier %d has a control or invisible character, as if pasted or saved in UTF-16: type it, or save it as UTF-8", i+1)
-		case len(one) > mostBytes:
-			return nil, fmt.Errorf("identifier %d has more than %d bytes", i+1, mostBytes)
+		case len(one) > MaxBytes:
+			return nil, fmt.Errorf("identifier %d has more than %d bytes", i+1, MaxBytes)
 		case runes < leastRunes && len(one) < 2*3, !strings.ContainsFunc(one, isAlphanumeric): // two ideographs are a name
 			return nil, fmt.Errorf("identifier %d would be found in other people's data: it needs %d characters, with a letter or a digit", i+1, leastRunes)
 		}
@@ -166,4 +166,12 @@ func (p *Person) Redact(text, separator string) string {
 // isHidden excepts the joiners, which Persian names and emoji have.
 func isHidden(r rune) bool {
 	return unicode.In(r, unicode.Cc, unicode.Cf) && r != '\u200c' && r != '\u200d'
+}
+
+// without returns an operator's words as the trail may keep them.
+func (p *Person) without(words string) string {
+	if words = p.Redact(words, " "); len(words) > 255 { // the replacement is longer than some identifiers
+		return Redacted
+	}
+	return words
 }

@@ -1,56 +1,59 @@
-package erase
+package erasure
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
-	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/store"
 )
 
-// result is what became of a piece of content.
-type result string
+// Outcome is what became of a piece of content.
+type Outcome string
 
+// The outcomes.
 const (
-	erased     result = "erased"
-	remains    result = "remains"
-	unsearched result = "unsearched"
-	near       result = "near"
+	Erased      Outcome = "erased"
+	Remains     Outcome = "remains"
+	NotSearched Outcome = "unsearched"
+	NearMatch   Outcome = "near"
 )
 
-// finding is a piece of content that has the person, or may have.
-type finding struct {
-	result   result
-	kind, id string
-	fields   []string
-	stays    store.Stay // empty if it has changed meanwhile
-	cause    error      // why it is unsearched; optional
-	saga     string
-	order    *store.ErasureOrder // nil unless it is to be erased
+// Finding is a piece of content that has the person, or may have.
+type Finding struct {
+	Outcome  Outcome
+	Kind, ID string
+	Fields   []string
+	Stays    store.Stay // empty if the piece has changed meanwhile
+	Cause    error      // why it was not searched; optional
+
+	saga  string
+	order *store.ErasureOrder // nil unless it is to be erased
 }
 
-// mostListed bounds the findings of each result that are kept. All are counted.
-const mostListed = 1000
+// MaxListed bounds the findings of each outcome that are kept. All are counted.
+const MaxListed = 1000
 
 // tally is the findings of an erasure, or of one place.
 type tally struct {
-	counts    map[result]int64
-	listed    []finding
+	counts    map[Outcome]int64
+	listed    []Finding
 	published int64 // of those that remain or are unsearched
 }
 
-func (t *tally) add(one finding) {
+func (t *tally) add(one Finding) {
 	if t.counts == nil {
-		t.counts = make(map[result]int64)
+		t.counts = make(map[Outcome]int64)
 	}
-	if t.counts[one.result]++; t.counts[one.result] <= mostListed {
+	if t.counts[one.Outcome]++; t.counts[one.Outcome] <= MaxListed {
 		one.order = nil
 		t.listed = append(t.listed, one)
 	}
-	if one.stays == store.StaysPublished && (one.result == remains || one.result == unsearched) {
+	if one.Stays == store.StaysPublished && (one.Outcome == Remains || one.Outcome == NotSearched) {
 		t.published++
 	}
 }
@@ -58,34 +61,66 @@ func (t *tally) add(one finding) {
 func (t *tally) join(other tally) {
 	for _, one := range other.listed {
 		t.add(one)
-		other.counts[one.result]--
+		other.counts[one.Outcome]--
 	}
 	for result, unlisted := range other.counts {
 		t.counts[result] += unlisted
 	}
 }
 
-// erasure is one run of the command.
-type erasure struct {
-	cli.Order
-	options
-	store  store.Erasing
-	person *Person
-	note   func(format string, args ...any)
-
-	sagas    map[string]bool // that were erased, by ID
-	included map[string]bool // IDs of --include that were met
-	emptied  int64           // published messages, of all people
-	tally
-
-	restored bool // the outbox waits for its reset
+// Order says what [Run] may change. The action Erase describes its fields.
+type Order struct {
+	Who, Why  string
+	Dry, Drop bool
+	Person    *Person
+	Include   []string
+	Wait      time.Duration
 }
 
-// options are the command's own flags.
-type options struct {
-	drop    bool
-	include []string
-	wait    time.Duration
+// Result is what [Run] has found and done.
+type Result struct {
+	Counts   map[Outcome]int64
+	Findings []Finding
+	// Published counts the published messages that were deleted, of all people.
+	Published int64
+	// Included has the IDs of Order.Include that name something.
+	Included map[string]bool
+	// Restored is the store's [store.ErrRestored] if published messages stay until the outbox is reset.
+	Restored error
+	// Summary is the entry in the audit trail.
+	Summary string
+}
+
+// erasure is one run under way.
+type erasure struct {
+	Order
+	store store.Erasing
+
+	sagas    map[string]bool // that were erased, by ID
+	included map[string]bool
+	emptied  int64
+	restored error
+	tally
+}
+
+// noteTimeout bounds the entry of an erasure that was interrupted.
+const noteTimeout = 10 * time.Second
+
+// Run erases a person, and records that in the audit trail. If the store fails, Run still records and returns what it has done so far.
+func Run(ctx context.Context, st store.Erasing, order Order) (*Result, error) {
+	order.Who, order.Why = order.Person.without(order.Who), order.Person.without(order.Why)
+	e := &erasure{Order: order, store: st}
+	failed := e.run(ctx)
+	summary := fmt.Sprintf("%d erased, %d remaining, %d unsearched, %d near", e.counts[Erased], e.counts[Remains], e.counts[NotSearched], e.counts[NearMatch])
+	if failed != nil {
+		summary += ", interrupted"
+	}
+	if !e.Dry {
+		noting, cancel := context.WithTimeout(context.WithoutCancel(ctx), noteTimeout)
+		defer cancel()
+		failed = errors.Join(failed, e.store.NoteErasure(noting, e.Who, e.Why, summary))
+	}
+	return &Result{Counts: e.counts, Findings: e.listed, Published: e.emptied, Included: e.included, Restored: e.restored, Summary: summary}, failed
 }
 
 func (e *erasure) run(ctx context.Context) error {
@@ -97,7 +132,7 @@ func (e *erasure) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	end := time.Now().Add(e.wait)
+	end := time.Now().Add(e.Wait)
 	for _, place := range places {
 		found, err := e.through(ctx, place)
 		for pause := firstPause; err == nil && found.published > 0 && !e.Dry && time.Now().Before(end); pause *= 2 {
@@ -130,11 +165,9 @@ func (e *erasure) expire(ctx context.Context) error {
 		return nil
 	}
 	done, err := e.store.Expire(ctx, store.ExpiryOrder{Part: store.SweepPublished})
-	if e.emptied += done.Removed; errors.Is(err, store.ErrRestored) {
-		if !e.restored {
-			e.note("published messages stay until `oncebox outbox reset`: %v", err)
-		}
-		e.restored = true
+	e.emptied += done.Removed
+	if errors.Is(err, store.ErrRestored) {
+		e.restored = cmp.Or(e.restored, err)
 		return nil
 	}
 	return err
@@ -143,7 +176,7 @@ func (e *erasure) expire(ctx context.Context) error {
 // through searches a place, and erases between its chunks.
 func (e *erasure) through(ctx context.Context, place string) (found tally, err error) {
 	for after, first := []string(nil), true; first || after != nil; first = false {
-		var hits []finding
+		var hits []Finding
 		after, err = e.store.Search(ctx, place, after, func(one store.Content) {
 			if hit, is := e.judge(place, one); is {
 				hits = append(hits, hit)
@@ -165,7 +198,7 @@ func (e *erasure) through(ctx context.Context, place string) (found tally, err e
 // verdicts returns the greatest verdict on the fields of a piece, and the fields that have it.
 func (e *erasure) verdicts(one store.Content) (verdict Verdict, fields []store.ContentField) {
 	theirs := e.sagas[one.Saga] // its data and errors are copied to its records and its log
-	included := slices.Contains(e.include, one.ID)
+	included := slices.Contains(e.Include, one.ID)
 	if included {
 		e.included[one.ID] = true
 	}
@@ -176,7 +209,7 @@ func (e *erasure) verdicts(one store.Content) (verdict Verdict, fields []store.C
 		}
 	}
 	for _, field := range one.Fields {
-		own := e.person.Search(field.Value)
+		own := e.Person.Search(field.Value)
 		if included && own != Absent || theirs && field.Name != "who" && !field.Needed {
 			own = Found
 		}
@@ -191,16 +224,16 @@ func (e *erasure) verdicts(one store.Content) (verdict Verdict, fields []store.C
 }
 
 // judge decides what to do with a piece. It keeps none of its content.
-func (e *erasure) judge(place string, one store.Content) (hit finding, is bool) {
+func (e *erasure) judge(place string, one store.Content) (hit Finding, is bool) {
 	verdict, fields := e.verdicts(one)
 	if verdict == Absent || e.Dry && one.Stays == store.StaysPublished { // a run deletes those before it searches
 		return hit, false
 	}
-	hit = finding{result: remains, kind: one.Kind, id: one.ID, stays: one.Stays, cause: one.Unreadable}
+	hit = Finding{Outcome: Remains, Kind: one.Kind, ID: one.ID, Stays: one.Stays, Cause: one.Unreadable}
 	order, needed := store.ErasureOrder{Place: place, Key: one.Key, Fields: make(map[string]string), Who: e.Who, Why: e.Why}, false
 	for _, field := range fields {
-		if !slices.Contains(hit.fields, field.Name) {
-			hit.fields = append(hit.fields, field.Name)
+		if !slices.Contains(hit.Fields, field.Name) {
+			hit.Fields = append(hit.Fields, field.Name)
 		}
 		if needed = needed || field.Needed; !field.Needed {
 			order.Fields[field.Name] = e.redacted(field)
@@ -208,15 +241,15 @@ func (e *erasure) judge(place string, one store.Content) (hit finding, is bool) 
 	}
 	switch {
 	case verdict == Near:
-		hit.result = near
+		hit.Outcome = NearMatch
 	case verdict == Unsearched:
-		hit.result = unsearched
+		hit.Outcome = NotSearched
 	case one.Stays == "" && needed:
-		if hit.stays = store.StaysNeeded; len(order.Fields) > 0 {
+		if hit.Stays = store.StaysNeeded; len(order.Fields) > 0 {
 			hit.order = &order
 		}
-	case one.Stays == "", one.Stays == store.StaysUndelivered && e.drop:
-		hit.result, hit.stays, hit.order = erased, "", &order
+	case one.Stays == "", one.Stays == store.StaysUndelivered && e.Drop:
+		hit.Outcome, hit.Stays, hit.order = Erased, "", &order
 	}
 	if one.Saga == one.ID {
 		hit.saga = one.Saga
@@ -228,18 +261,18 @@ func (e *erasure) redacted(field store.ContentField) string {
 	if field.Separator == "" {
 		return ""
 	}
-	return e.person.Redact(string(field.Value), field.Separator)
+	return e.Person.Redact(string(field.Value), field.Separator)
 }
 
 // settle carries out what judge has decided.
-func (e *erasure) settle(ctx context.Context, hit *finding) error {
+func (e *erasure) settle(ctx context.Context, hit *Finding) error {
 	if hit.order == nil {
 		return nil
 	}
 	if !e.Dry {
 		done, err := e.store.Erase(ctx, *hit.order)
 		if !done {
-			hit.result = remains
+			hit.Outcome = Remains
 			return err
 		}
 	}

@@ -1,4 +1,4 @@
-package erase_test
+package erasure_test
 
 import (
 	"bytes"
@@ -25,12 +25,12 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/unicode/norm"
 
-	"github.com/oncebox/oncebox/cmd/internal/erase"
+	"github.com/oncebox/oncebox/internal/repair/erasure"
 )
 
-func person(t testing.TB, identifiers ...string) *erase.Person {
+func person(t testing.TB, identifiers ...string) *erasure.Person {
 	t.Helper()
-	made, err := erase.NewPerson(identifiers)
+	made, err := erasure.NewPerson(identifiers)
 	require.NoError(t, err)
 	return made
 }
@@ -109,12 +109,12 @@ func TestPerson_IsFoundInEveryEncodingAndIsToldFromOthers(t *testing.T) {
 		for spelling, spell := range spellings {
 			for wrapping, wrap := range wrappings {
 				shift := strings.Repeat(".", (len(spelling)+len(wrapping))%3)
-				search := func(name string) erase.Verdict {
+				search := func(name string) erasure.Verdict {
 					return sought.Search([]byte(wrap(spell(shift + "Dear\n<" + name + ">,"))))
 				}
-				assert.Equal(t, erase.Found, search(identifier), "%s, %s, %s", identifier, spelling, wrapping)
-				assert.Equal(t, erase.Near, search(other), "%s, %s, %s", other, spelling, wrapping)
-				assert.Equal(t, erase.Absent, search("somebody else"), "%s, %s, %s", identifier, spelling, wrapping)
+				assert.Equal(t, erasure.Found, search(identifier), "%s, %s, %s", identifier, spelling, wrapping)
+				assert.Equal(t, erasure.Near, search(other), "%s, %s, %s", other, spelling, wrapping)
+				assert.Equal(t, erasure.Absent, search("somebody else"), "%s, %s, %s", identifier, spelling, wrapping)
 			}
 		}
 	}
@@ -123,35 +123,35 @@ func TestPerson_IsFoundInEveryEncodingAndIsToldFromOthers(t *testing.T) {
 func TestPerson_IsToldByItsNeighbours(t *testing.T) {
 	t.Parallel()
 	sought := person(t, "customer-4711", "ana@example.com", "José", "山田", "Jörg Müller", "5823", "20261226")
-	for text, want := range map[string]erase.Verdict{
-		"inv_customer-4711":                   erase.Found,
-		"„customer-4711“":                     erase.Found,
-		"顧客customer-4711様":                    erase.Found,
-		"これは山田です":                             erase.Found,
-		"Write to ana@example.com.":           erase.Found,
-		"Jos&eacute;":                         erase.Found,
-		"\x0a\x0dcustomer-4711\x30\x01":       erase.Found, // protobuf
-		"\x0a\x12Dear customer-4711\x30\x01":  erase.Found,
-		"\x92\xadcustomer-4711\x31":           erase.Found, // MessagePack
-		"\x82\x6dcustomer-4711\x61a":          erase.Found, // CBOR
-		"\x1acustomer-4711\x32":               erase.Found, // Avro
-		"customer-47112 and customer-4711":    erase.Found,
-		"\x0a\x0ecustomer-47112\x30\x01":      erase.Near,
-		"b'ana@example.com'":                  erase.Found,
-		"=?UTF-8?Q?J=C3=B6rg_M=C3=BCller?=":   erase.Found,
-		"customer-20261226":                   erase.Found,
-		"0.20261226":                          erase.Near,
-		`{"cents":5823}`:                      erase.Near,
-		"o'ana@example.com":                   erase.Near,
-		"x+ana@example.com":                   erase.Near,
-		"ana@example.com-mail.de":             erase.Near,
-		"Jörg Müller-Lüdenscheid":             erase.Near,
-		"mcustomer-4711":                      erase.Near,
-		"maria.ana@example.com":               erase.Near,
-		"ana@example.com.au":                  erase.Near,
-		"Josée":                               erase.Near,
-		"anaxexample.com":                     erase.Absent,
-		"\x28\xb5\x2f\xfd compressed by zstd": erase.Unsearched,
+	for text, want := range map[string]erasure.Verdict{
+		"inv_customer-4711":                   erasure.Found,
+		"„customer-4711“":                     erasure.Found,
+		"顧客customer-4711様":                    erasure.Found,
+		"これは山田です":                             erasure.Found,
+		"Write to ana@example.com.":           erasure.Found,
+		"Jos&eacute;":                         erasure.Found,
+		"\x0a\x0dcustomer-4711\x30\x01":       erasure.Found, // protobuf
+		"\x0a\x12Dear customer-4711\x30\x01":  erasure.Found,
+		"\x92\xadcustomer-4711\x31":           erasure.Found, // MessagePack
+		"\x82\x6dcustomer-4711\x61a":          erasure.Found, // CBOR
+		"\x1acustomer-4711\x32":               erasure.Found, // Avro
+		"customer-47112 and customer-4711":    erasure.Found,
+		"\x0a\x0ecustomer-47112\x30\x01":      erasure.Near,
+		"b'ana@example.com'":                  erasure.Found,
+		"=?UTF-8?Q?J=C3=B6rg_M=C3=BCller?=":   erasure.Found,
+		"customer-20261226":                   erasure.Found,
+		"0.20261226":                          erasure.Near,
+		`{"cents":5823}`:                      erasure.Near,
+		"o'ana@example.com":                   erasure.Near,
+		"x+ana@example.com":                   erasure.Near,
+		"ana@example.com-mail.de":             erasure.Near,
+		"Jörg Müller-Lüdenscheid":             erasure.Near,
+		"mcustomer-4711":                      erasure.Near,
+		"maria.ana@example.com":               erasure.Near,
+		"ana@example.com.au":                  erasure.Near,
+		"Josée":                               erasure.Near,
+		"anaxexample.com":                     erasure.Absent,
+		"\x28\xb5\x2f\xfd compressed by zstd": erasure.Unsearched,
 	} {
 		assert.Equal(t, want, sought.Search([]byte(text)), "%q", text)
 	}
@@ -163,18 +163,18 @@ func TestPerson_SaysWhatIsTooDeepOrTooLargeToSearch(t *testing.T) {
 	for range 10 {
 		deep = inBase64(deep)
 	}
-	require.Equal(t, erase.Unsearched, sought.Search([]byte(deep)))
-	require.Equal(t, erase.Unsearched, sought.Search([]byte(gzipped(strings.Repeat(" ", 33<<20)+"customer-4711"))))
-	require.Equal(t, erase.Unsearched, sought.Search(bytes.Repeat([]byte("\x1f\x8b\x08\x08"), 100_000)))
+	require.Equal(t, erasure.Unsearched, sought.Search([]byte(deep)))
+	require.Equal(t, erasure.Unsearched, sought.Search([]byte(gzipped(strings.Repeat(" ", 33<<20)+"customer-4711"))))
+	require.Equal(t, erasure.Unsearched, sought.Search(bytes.Repeat([]byte("\x1f\x8b\x08\x08"), 100_000)))
 }
 
 func TestPerson_IsAbsentFromNoise(t *testing.T) {
 	t.Parallel()
 	noise := make([]byte, 100_000)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
-	for _, sought := range []*erase.Person{person(t, "user-7"), person(t, "Иванов")} {
+	for _, sought := range []*erasure.Person{person(t, "user-7"), person(t, "Иванов")} {
 		for _, text := range []string{string(noise), inBase64(inBase64(string(noise))), strings.Repeat("A", 100_000), strings.Repeat("3", 1000), strings.Repeat("\x00", 100_000)} {
-			assert.Equal(t, erase.Absent, sought.Search([]byte(text)), "%.8q", text)
+			assert.Equal(t, erasure.Absent, sought.Search([]byte(text)), "%.8q", text)
 		}
 	}
 }
@@ -182,7 +182,7 @@ func TestPerson_IsAbsentFromNoise(t *testing.T) {
 func TestNewPerson_RefusesWhatWouldMatchAnybody(t *testing.T) {
 	t.Parallel()
 	for _, identifiers := range [][]string{nil, {""}, {"customer-4711", "471"}, {"-----"}, {"J\xfcrgen"}, {strings.Repeat("471", 400)}} {
-		_, err := erase.NewPerson(identifiers)
+		_, err := erasure.NewPerson(identifiers)
 		require.Error(t, err)
 		require.NotContains(t, err.Error(), "471")
 	}
@@ -200,7 +200,7 @@ func FuzzSearch(f *testing.F) {
 	sought := person(f, "customer-4711", "Иванов")
 	f.Fuzz(func(t *testing.T, before, after []byte) {
 		sought.Search(before)
-		require.Equal(t, erase.Found, sought.Search(bytes.Join([][]byte{before, []byte("customer-4711"), after}, []byte(" "))))
+		require.Equal(t, erasure.Found, sought.Search(bytes.Join([][]byte{before, []byte("customer-4711"), after}, []byte(" "))))
 	})
 }
 
