@@ -181,6 +181,9 @@ func (b *batch) read(ctx context.Context, held []*store.Held, free int, consumer
 		more, err = b.store.takeOld(b.claims, consumer, b.taken, held, run)
 		free += more
 	}
+	if err == nil && free > 0 && b.holder.id == "" { // a transaction gets its ID with its first write
+		err = run(b.holder.identify())
+	}
 	if err == nil && free == 0 {
 		err = run(end...)
 	}
@@ -199,7 +202,7 @@ func (b *batch) Context(parent context.Context, claim int) context.Context {
 func (b *batch) Done(claim int) (last bool, err error) {
 	tx := &b.shared.handlers[claim]
 	tx.close()
-	b.holder.seen()
+	b.holder.seen(time.Now())
 	if err := cmp.Or(b.checkWaits(), b.committable()); err != nil {
 		return false, err
 	}

@@ -136,7 +136,7 @@ func (b *sqlBatch) comesLater(own *handlerTx, claim dedup.ClaimID) bool {
 // Done closes the transaction to a handler, as far as that is possible; see [SQLTxFrom]. It can't know of a SET.
 func (b *sqlBatch) Done(claim int) (last bool, err error) {
 	b.handlers[claim].close()
-	b.holder.seen()
+	b.holder.seen(time.Now())
 	return false, cmp.Or(b.checkWaits(), b.committable())
 }
 

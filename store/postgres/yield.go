@@ -153,23 +153,27 @@ type holder struct {
 	by     *watchdog
 	waited atomic.Bool // for a lock, in vain
 
-	// unseen is nil until it is watched; see longestUnseen.
-	unseen *time.Timer
+	// unseen is nil until it is watched; see unseenLimit.
+	unseen          *time.Timer
+	deadlockSeconds float64 // the session's deadlock_timeout
 
 	stopping sync.Mutex
 	stops    []context.CancelFunc
 
 	mu       sync.Mutex
-	released bool // by its watchdog
+	released bool      // by its watchdog
+	seenAt   time.Time // when it was last known not to wait
 }
 
-const identifyHolder = `SELECT pg_backend_pid(), coalesce(pg_current_xact_id_if_assigned()::xid::text, '')`
+const identifyHolder = `
+SELECT pg_backend_pid(), coalesce(pg_current_xact_id_if_assigned()::xid::text, ''),
+       extract(epoch FROM current_setting('deadlock_timeout')::interval)::float8`
 
 // identify returns the call that follows the claims.
 func (h *holder) identify() db.Call {
 	return db.Call{SQL: identifyHolder, Each: func(scan func(...any) error) error {
 		h.since = time.Now()
-		return scan(&h.process, &h.id)
+		return scan(&h.process, &h.id, &h.deadlockSeconds)
 	}}
 }
 

@@ -33,6 +33,10 @@ type Source interface {
 	Dedicated(ctx context.Context, use func(*pgx.Conn) error) error
 }
 
+// ActAsLogin is an expression that undoes SET ROLE until the transaction ends. Postgres lets only a role with the rights of a session's
+// login see or signal that session. The statement's tables and functions are still checked against the role with which it began.
+const ActAsLogin = `set_config('role', 'none', true)`
+
 // Call is one statement of a pipeline.
 type Call struct {
 	SQL  string
