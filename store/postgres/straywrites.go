@@ -41,17 +41,21 @@ type strayWrites struct {
 // held its claim: a later writing transaction has ended, and another connection to the database was
 // active. Transaction IDs are assigned at the first write, and xmax is one past the highest that has
 // ended; see https://www.postgresql.org/docs/current/functions-info.html#FUNCTIONS-INFO-SNAPSHOT
+//
+// A session of the same login counts as active if its state is hidden, as after SET ROLE. The question goes with COMMIT, so it
+// avoids the views, which may be revoked.
 const writtenMeanwhile = `
 SELECT pg_snapshot_xmax(pg_current_snapshot()) > pg_current_xact_id()
    AND EXISTS (
-     SELECT FROM pg_stat_activity
-     WHERE datname = current_database() AND pid <> pg_backend_pid() AND state_change > now()
+     SELECT FROM pg_stat_get_activity(NULL::int)
+     WHERE datid = (SELECT oid FROM pg_database WHERE datname = current_database()) AND pid <> pg_backend_pid()
+       AND coalesce(state_change > now(), pg_get_userbyid(usesysid) = session_user)
    )`
 
 // writtenOnlyElsewhere also requires that this transaction has touched no table but the store's, in schema $1.
 const writtenOnlyElsewhere = writtenMeanwhile + `
    AND NOT EXISTS (
-     SELECT FROM pg_locks
+     SELECT FROM pg_lock_status()
      JOIN pg_class ON pg_class.oid = relation
      JOIN pg_namespace ON pg_namespace.oid = relnamespace
      WHERE pid = pg_backend_pid() AND relkind IN ('r', 'p', 'v', 'm', 'f') AND nspname <> 'pg_catalog'

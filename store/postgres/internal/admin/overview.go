@@ -22,13 +22,21 @@ func newWatchStatements(in func(string) string) watchStatements {
 	}
 }
 
+const firstBegin = `
+SELECT min(xact_start)
+FROM pg_stat_activity
+WHERE datname = current_database() AND backend_type = 'client backend' AND pid <> pg_backend_pid()`
+
+// oldestOfLogin finds the service's own transactions, which SET ROLE hides from serverState. It must be the last of its transaction.
+const oldestOfLogin = `
+SELECT coalesce(extract(epoch FROM clock_timestamp() - CASE WHEN ` + db.ActAsLogin + ` IS NOT NULL THEN (` + firstBegin + `) END), 0)::float8
+WHERE current_user <> session_user`
+
 // serverState sees other roles' transactions only with pg_read_all_stats. Prepared transactions count as open.
 const serverState = `
 SELECT oncebox.clock(),
        coalesce(extract(epoch FROM clock_timestamp() - least(
-         (SELECT min(xact_start)
-          FROM pg_stat_activity
-          WHERE datname = current_database() AND backend_type = 'client backend' AND pid <> pg_backend_pid()),
+         (` + firstBegin + `),
          (SELECT min(prepared) FROM pg_prepared_xacts WHERE database = current_database())
        )), 0)::float8,
        (SELECT coalesce(sum(numbackends), 0) FROM pg_stat_database)::bigint,
@@ -155,6 +163,12 @@ func (s *Store) Overview(ctx context.Context) (view store.Overview, err error) {
 		db.Call{SQL: s.sql.watch.consumers, Args: []any{store.MaxCount}, Each: func(scan func(...any) error) error {
 			one, err := scanConsumerState(scan)
 			view.Consumers = append(view.Consumers, one)
+			return err
+		}},
+		db.Call{SQL: oldestOfLogin, Each: func(scan func(...any) error) error {
+			var oldest float64
+			err := scan(&oldest)
+			view.OldestTransaction = max(view.OldestTransaction, db.Duration(oldest))
 			return err
 		}},
 	)
