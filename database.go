@@ -18,6 +18,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/health"
 	"github.com/oncebox/oncebox/internal/namespace"
+	"github.com/oncebox/oncebox/internal/pgshared/beside"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/jobs"
 	"github.com/oncebox/oncebox/migrations"
@@ -303,9 +304,7 @@ func (d database) apart() (baseStore, *pgxpool.Pool, error) {
 	if d.pool == nil {
 		return d.store, nil, nil
 	}
-	config := d.pool.Config()
-	config.MaxConns, config.MinConns, config.MinIdleConns = apartConnections, 0, 0
-	pool, err := pgxpool.NewWithConfig(context.Background(), config)
+	pool, err := beside.Pool(context.Background(), d.pool, apartConnections)
 	if err != nil {
 		return nil, nil, err
 	}

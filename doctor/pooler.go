@@ -9,6 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/oncebox/oncebox/internal/pgshared/beside"
 )
 
 // poolerTimeout is ample for a few round trips, and bounds the wait for a pooler without a spare connection.
@@ -20,16 +22,11 @@ const poolerTimeout = 3 * time.Second
 func forgetsStatements(ctx context.Context, pool *pgxpool.Config) bool {
 	ctx, cancel := context.WithTimeout(ctx, poolerTimeout)
 	defer cancel()
-	to := pool.ConnConfig.Copy()
-	if pool.BeforeConnect != nil && pool.BeforeConnect(ctx, to) != nil { // the hook may set the password
-		return false
-	}
-	to.DefaultQueryExecMode = pgx.QueryExecModeExec
-	conn, err := pgx.ConnectConfig(ctx, to)
+	conn, err := beside.Connect(ctx, pool)
 	if err != nil {
 		return false
 	}
-	defer closeNow(conn)
+	defer beside.Close(ctx, conn.PgConn())
 	first, err := processOf(ctx, conn)
 	if err != nil || first == conn.PgConn().PID() { // a pooler reports made-up PIDs to its clients
 		return false
@@ -40,11 +37,11 @@ func forgetsStatements(ctx context.Context, pool *pgxpool.Config) bool {
 	}
 	const mostOthers = 4
 	for range mostOthers {
-		other, err := pgx.ConnectConfig(ctx, to)
+		other, err := beside.Connect(ctx, pool)
 		if err != nil {
 			return false
 		}
-		defer closeNow(other)
+		defer beside.Close(ctx, other.PgConn())
 		if _, err := other.Exec(ctx, `BEGIN`); err != nil {
 			return false
 		}
@@ -62,7 +59,7 @@ func forgetsStatements(ctx context.Context, pool *pgxpool.Config) bool {
 
 func processOf(ctx context.Context, conn *pgx.Conn) (process uint32, err error) {
 	var number int64
-	err = conn.QueryRow(ctx, `SELECT pg_backend_pid()::bigint`).Scan(&number)
+	err = conn.QueryRow(ctx, `SELECT pg_backend_pid()::bigint`, pgx.QueryExecModeExec).Scan(&number)
 	return uint32(number), err
 }
 
@@ -70,10 +67,4 @@ func processOf(ctx context.Context, conn *pgx.Conn) (process uint32, err error) 
 func refusal(err error) bool {
 	_, is := errors.AsType[*pgconn.PgError](err)
 	return is
-}
-
-func closeNow(conn *pgx.Conn) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	_ = conn.Close(ctx)
 }

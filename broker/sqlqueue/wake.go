@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/namespace"
+	"github.com/oncebox/oncebox/internal/pgshared/beside"
 	"github.com/oncebox/oncebox/internal/pgshared/streams"
 	"github.com/oncebox/oncebox/store"
 )
@@ -126,22 +127,11 @@ LISTEN oncebox_topics`
 func (w *waker) listen(ctx context.Context) error {
 	opening, cancel := context.WithTimeout(ctx, wakeTimeout)
 	defer cancel()
-	config := w.pool.Config() // a copy
-	if config.BeforeConnect != nil {
-		if err := config.BeforeConnect(opening, config.ConnConfig); err != nil {
-			return err
-		}
-	}
-	config.ConnConfig.OnNotification = nil
-	conn, err := pgx.ConnectConfig(opening, config.ConnConfig)
+	conn, err := beside.Connect(opening, w.pool.Config())
 	if err != nil {
 		return err
 	}
-	defer func() {
-		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-		defer cancel()
-		_ = conn.Close(closing)
-	}()
+	defer beside.Close(ctx, conn.PgConn())
 	var process int64
 	if err := conn.QueryRow(opening, `SELECT pg_backend_pid()`, pgx.QueryExecModeExec).Scan(&process); err != nil {
 		return err

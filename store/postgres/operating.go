@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/oncebox/oncebox/internal/pgshared/beside"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/admin"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
@@ -108,20 +109,11 @@ func (s *Store) probe(ctx context.Context) error {
 		return ask(pooled, pooled.Conn())
 	}
 	config := s.pool.Config()
-	if config.BeforeConnect != nil { // it may have the password
-		if err := config.BeforeConnect(ctx, config.ConnConfig); err != nil {
-			return err
-		}
-	}
-	own, err := pgx.ConnectConfig(ctx, config.ConnConfig)
+	own, err := beside.Connect(ctx, config)
 	if err != nil {
 		return err
 	}
-	defer func() {
-		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeWait)
-		defer cancel()
-		_ = own.Close(closing)
-	}()
+	defer beside.Close(ctx, own.PgConn())
 	if config.AfterConnect != nil { // it may take a role
 		if err := config.AfterConnect(ctx, own); err != nil {
 			return err

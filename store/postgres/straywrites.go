@@ -168,7 +168,7 @@ var ErrPoolInHandler = errors.New("pool is used inside a handler: use the transa
 
 // GuardPool changes config so that acquiring a connection with a running handler's context fails with
 // [ErrPoolInHandler]. Existing hooks are kept. It is meant for tests and development: it also rejects a
-// consumer.Do inside a handler, which needs a second connection.
+// consumer.Do inside a handler, which needs a second connection. In the Config of a pool from pgxpool.New2, it changes New2Options too.
 //
 // For database/sql, and so for GORM, sqlx and others, pass the guarded pool to pgx's stdlib.OpenDBFromPool. Other
 // drivers can't be guarded, because database/sql hands out an open connection unless the driver reports it as broken.
@@ -185,6 +185,9 @@ func GuardPool(config *pgxpool.Config) {
 			return before(ctx, conn)
 		}
 		return true, nil
+	}
+	if config.New2Options != nil {
+		config.New2Options.PrepareConn = config.PrepareConn
 	}
 }
 

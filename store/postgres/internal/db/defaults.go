@@ -72,7 +72,7 @@ func (s PgxSource) DefaultsOf(ctx context.Context, conn *pgx.Conn) (Defaults, er
 		}
 	}
 	if err == nil {
-		s.seen.surveyed.Do(func() { s.seen.survey(ctx, conn.Config()) })
+		s.seen.surveyed.Do(func() { s.seen.survey(ctx, s.pool.Config(), conn.Config()) })
 		err = s.seen.meet(at)
 	}
 	if err == nil {

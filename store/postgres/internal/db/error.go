@@ -91,8 +91,11 @@ func Classify(err error) dedup.Class {
 
 // notConnected reports whether connecting to a database failed, whether the handler's own or another.
 func notConnected(err error) bool {
-	_, is := errors.AsType[*pgconn.ConnectError](err)
-	return is
+	if _, ok := errors.AsType[*pgconn.ConnectError](err); ok {
+		return true
+	}
+	failure, ok := errors.AsType[*pgconn.ConnectionError](err) // of Connect2
+	return ok && failure.Phase != "input"                      // a malformed address is no outage
 }
 
 // LostEarly reports whether the connection was lost while the driver prepared a batch. The driver uses

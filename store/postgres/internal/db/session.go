@@ -30,7 +30,7 @@ type Source interface {
 	Spare(ctx context.Context, run func(Session) error) error
 	// Dedicated calls use with a connection that is closed afterwards. The error wraps [errors.ErrUnsupported] if
 	// the source can never offer one.
-	Dedicated(ctx context.Context, use func(*pgx.Conn) error) error
+	Dedicated(ctx context.Context, use func(Listener) error) error
 }
 
 // ActAsLogin is an expression that undoes SET ROLE until the transaction ends. Postgres lets only a role with the rights of a session's

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
@@ -19,8 +19,8 @@ var errPooled = fmt.Errorf("%w: the connection goes through a pooler", errors.Er
 // Listen calls heard once it listens, and then for each wake-up, until ctx ends or the connection fails. The error
 // wraps [errors.ErrUnsupported] if trying again is of no use.
 func Listen(ctx context.Context, on *db.DB, heard func()) error {
-	return on.Dedicated(ctx, func(conn *pgx.Conn) error {
-		err := subscribe(ctx, conn, addressOf(on.Schema))
+	return on.Dedicated(ctx, func(conn db.Listener) error {
+		err := subscribe(ctx, conn.PgConn(), addressOf(on.Schema))
 		for err == nil {
 			heard()
 			_, err = conn.WaitForNotification(ctx)
@@ -43,18 +43,18 @@ LISTEN %s`
 //
 // Invariant: nothing is left in the session before that, not even a prepared statement. A pooler in transaction mode
 // would pass it on to its other clients.
-func subscribe(ctx context.Context, conn *pgx.Conn, at address) error {
+func subscribe(ctx context.Context, conn *pgconn.PgConn, at address) error {
 	ctx, cancel := context.WithTimeout(ctx, subscribeTimeout)
 	defer cancel()
-	var process int64
-	if err := conn.QueryRow(ctx, readProcess, pgx.QueryExecModeExec).Scan(&process); err != nil {
-		return err
+	process := conn.ExecParams(ctx, readProcess, nil, nil, nil, nil).Read()
+	if process.Err != nil {
+		return process.Err
 	}
-	if process != int64(conn.PgConn().PID()) {
+	if len(process.Rows) == 0 || string(process.Rows[0][0]) != fmt.Sprint(conn.PID()) {
 		return errPooled
 	}
 	for _, sql := range []string{fmt.Sprintf(listen, at.channel), fmt.Sprintf(announce, at.lock)} {
-		if err := conn.PgConn().Exec(ctx, sql).Close(); err != nil {
+		if err := conn.Exec(ctx, sql).Close(); err != nil {
 			return unsupportedIfRefused(err)
 		}
 	}
