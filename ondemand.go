@@ -165,7 +165,7 @@ func (f *function) noteFirsts(ctx context.Context, r *run) {
 
 // wakeRelays does at once what Postgres's store would do after the call.
 func (f *function) wakeRelays(ctx context.Context) {
-	if st, can := f.db.store.(interface{ WakeNow(context.Context) error }); can && (f.appended == nil || len(f.appended) > 0) {
+	if st := f.db.roles.Waking; st != nil && (f.appended == nil || len(f.appended) > 0) {
 		ctx, cancel := shareOf(ctx, 0.25)
 		defer cancel()
 		_ = st.WakeNow(ctx) // they poll
@@ -252,7 +252,7 @@ func (f *function) start(ctx context.Context) (*run, error) {
 		go func() { _ = r.router.Run(lasting) }() // it can't fail, since its subscriptions exist
 		<-r.router.Running()
 	}
-	if st, has := f.db.store.(store.Outbox); has && r.relay != nil && f.appended == nil {
+	if st := f.db.roles.Outbox; st != nil && r.relay != nil && f.appended == nil {
 		f.appended, _ = st.Appended() // for as long as the process lives
 	}
 	f.renewed = time.Now().Round(0)
@@ -264,21 +264,18 @@ func (f *function) start(ctx context.Context) (*run, error) {
 // forwardRedriven publishes the letters that were redriven through the database, where a function would never run them.
 // A store takes that route for a while after a service has become a function; see [store.Deferring].
 func (r *run) forwardRedriven(ctx context.Context) error {
-	st, can := r.db.store.(interface {
-		store.Deferring
-		store.DeferralReader
-	})
-	if !can || len(r.wired) == 0 {
+	st := r.db.roles
+	if st.Deferring == nil || st.DeferralReader == nil || len(r.wired) == 0 {
 		return nil
 	}
 	ctx, cancel := shareOf(ctx, 0.5)
 	defer cancel()
-	all, err := st.Deferrals(ctx)
+	all, err := st.DeferralReader.Deferrals(ctx)
 	err = mistake.Within("database", err)
 	for _, one := range r.wired {
 		if slices.ContainsFunc(all, func(of store.Deferrals) bool { return of.Consumer == one.name && of.Messages > 0 }) {
 			of := store.Retrier{Consumer: store.Consumer{Name: one.name, Retention: one.settings.Retention}, Topic: one.topic}
-			err = errors.Join(err, mistake.Within(mistake.Consumer(one.name), mistake.Within("publish redriven letters", r.forward(ctx, st, of))))
+			err = errors.Join(err, mistake.Within(mistake.Consumer(one.name), mistake.Within("publish redriven letters", r.forward(ctx, st.Deferring, of))))
 		}
 	}
 	return err

@@ -19,6 +19,7 @@ import (
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/payload"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/internal/triage"
 )
@@ -29,7 +30,9 @@ func (r *run) newRouter() (err error) {
 	if len(r.wired) == 0 {
 		return nil
 	}
-	if r.contracts.Apart, r.apart, err = r.db.apart(); err != nil {
+	apart, pool, err := r.db.apart()
+	r.contracts.Apart, r.apart = roles.Of(apart), pool
+	if err != nil {
 		return mistake.Within("database", err)
 	}
 	logger := failures{to: r.config.Logger, tally: new(logs.Tally)}

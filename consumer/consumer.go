@@ -172,7 +172,7 @@ func New(st store.Inbox, config Config) (*Consumer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("new consumer: %w", err)
 	}
-	c := &Consumer{core: newCore(st, config)}
+	c := &Consumer{core: newCore(found, config)}
 	c.engine = engine.NewTransactional(st, c.engineConfig())
 	c.attach(c.engine.Core, c.engine)
 	c.typedHandlers = typedHandlers{c.wrap, c.core}
@@ -183,7 +183,7 @@ func New(st store.Inbox, config Config) (*Consumer, error) {
 type core struct {
 	engineOf
 	shared *engine.Core
-	store  store.Inbox
+	roles  *roles.Store
 	config Config
 	leased bool
 	typed  bool // its key is a decoded.Keyer
@@ -202,11 +202,11 @@ type core struct {
 type engineOf = engine.Handle
 
 // newCore expects a validated configuration with its defaults filled in.
-func newCore(st store.Inbox, config Config) *core {
+func newCore(st *roles.Store, config Config) *core {
 	if greeting.Accepts(config.OnEvent) {
 		config.OnEvent(context.Background(), Event{Consumer: config.Name})
 	}
-	c := &core{store: st, config: config, identify: config.identify}
+	c := &core{roles: st, config: config, identify: config.identify}
 	if key, ok := config.Key.(decoded.Keyer); ok {
 		c.typed = true
 		c.identify = key.Identifier(decoded.Functions{Wants: config.Wants, Fingerprint: config.Fingerprint, Version: config.version()})

@@ -118,7 +118,7 @@ func (c *core) Defer(sub message.Subscriber, config DeferConfig) (message.Subscr
 	if sub != nil && config.OrderingKey == nil && !isOwn(sub) {
 		wrong = append(wrong, fmt.Errorf(`OrderingKey: missing, and %T tells none: any message would pass a failing one; return "" if that is wanted`, sub))
 	}
-	if _, ok := c.store.(store.Deferring); !ok {
+	if c.roles.Deferring == nil {
 		wrong = append(wrong, errors.New("store: lacks the role store.Deferring; "+engine.PassOnAdvice))
 	}
 	if c.observes() {

@@ -86,7 +86,7 @@ func (c *Consumer) RunOnce(ctx context.Context, job string, window time.Duration
 	if strings.TrimSpace(job) == "" {
 		return "", fmt.Errorf("consumer %s: run once: job: is empty", c.config.Name)
 	}
-	now, err := c.store.Now(ctx)
+	now, err := c.roles.Inbox.Now(ctx)
 	if err != nil {
 		return "", fmt.Errorf("consumer %s: run once: %w", c.config.Name, err)
 	}

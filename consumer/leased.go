@@ -143,7 +143,7 @@ func NewLeased(st LeasedStore, config LeasedConfig) (*Leased, error) {
 	if wrong != nil {
 		return nil, fmt.Errorf("new leased consumer: %w", wrong)
 	}
-	l := &Leased{config: config, core: newCore(st, config.Config)}
+	l := &Leased{config: config, core: newCore(found, config.Config)}
 	answers := config.Answers
 	l.engine = engine.NewLeased(st, engine.LeasedConfig{
 		Config: l.engineConfig(), Lease: config.Lease, NoHeartbeat: config.NoHeartbeat, NewKeys: config.NewKeys,

@@ -126,8 +126,7 @@ func (c *core) send(ctx context.Context, produced []*message.Message) error {
 	if len(produced) == 0 {
 		return nil
 	}
-	appender, ok := c.store.(store.Appender)
-	if !ok {
+	if c.roles.Appender == nil {
 		return ErrNoOutbox
 	}
 	topic := message.PublishTopicFromCtx(ctx)
@@ -138,7 +137,7 @@ func (c *core) send(ctx context.Context, produced []*message.Message) error {
 	if err != nil {
 		return fmt.Errorf("send: %w", err)
 	}
-	return appender.Append(ctx, encoded...)
+	return c.roles.Appender.Append(ctx, encoded...)
 }
 
 // growStack grows the goroutine's stack to what a message needs, while it has few frames to copy. The router starts a

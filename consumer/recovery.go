@@ -166,8 +166,8 @@ func NewReconciliation(l *Leased, config ReconciliationConfig) (*Reconciliation,
 		return nil, errors.New("new reconciliation: leased consumer: missing")
 	}
 	var wrong []error
-	resolver, ok := l.store.(store.Resolver)
-	if !ok {
+	resolver := l.roles.Resolver
+	if resolver == nil {
 		wrong = append(wrong, errors.New("store: can't resolve records: it lacks store.Resolver, which a wrapper must pass on"))
 	}
 	if config.Ask == nil {

@@ -61,6 +61,7 @@ func addressOf(config *pgx.ConnConfig) Address {
 }
 
 func (f *Facts) fromStore(ctx context.Context, st Store) (err error) {
+	found := roles.Of(st)
 	if f.Reports, err = triage.ReportsOf(ctx, st, "", store.ReportsCurrent); err != nil {
 		return err
 	}
@@ -71,38 +72,35 @@ func (f *Facts) fromStore(ctx context.Context, st Store) (err error) {
 	if f.Outbox, err = st.State(ctx); err != nil {
 		return err
 	}
-	if _, err = triage.CountCalls(ctx, roles.Of(st), &f.Outbox); err != nil {
+	if _, err = triage.CountCalls(ctx, found, &f.Outbox); err != nil {
 		return err
 	}
-	if outbox, ok := st.(interface {
-		Restored(ctx context.Context) (bool, error)
-	}); ok {
-		if f.Restored, err = outbox.Restored(ctx); err != nil {
+	if found.Restorable != nil {
+		if f.Restored, err = found.Restorable.Restored(ctx); err != nil {
 			return err
 		}
 	} else if !f.noServer {
 		f.leftOut = append(f.leftOut, leftOut{"outbox-restored", "the method Restored"})
 	}
-	if f.StreamWaits, err = triage.StreamWaitsOf(ctx, roles.Of(st)); err != nil {
+	if f.StreamWaits, err = triage.StreamWaitsOf(ctx, found); err != nil {
 		return err
 	}
-	if f.lateEffects, err = triage.LateEffectsOf(ctx, roles.Of(st), f.Overview); err != nil {
+	if f.lateEffects, err = triage.LateEffectsOf(ctx, found, f.Overview); err != nil {
 		return err
 	}
-	if f.pauses, err = triage.PausesOf(ctx, roles.Of(st), f.Overview); err != nil {
+	if f.pauses, err = triage.PausesOf(ctx, found, f.Overview); err != nil {
 		return err
 	}
-	f.releases = triage.Releases(roles.Of(st))
-	_, unwrapped := st.(store.Inbox)
-	_, defers := st.(store.Deferring)
-	if reader, can := st.(store.DeferralReader); can {
+	f.releases = triage.Releases(found)
+	mayDefer := found.Deferring != nil || found.Inbox == nil // without Inbox it is a wrapper, which may hide the role
+	if reader := found.DeferralReader; reader != nil {
 		if f.Deferrals, err = reader.Deferrals(ctx); err != nil {
 			return err
 		}
-	} else if defers || !unwrapped || !f.noServer {
+	} else if mayDefer || !f.noServer {
 		f.leftOut = append(f.leftOut, leftOut{"deferred-unretried", "store.DeferralReader"})
 	}
-	if checking, can := st.(store.Checking); can {
+	if checking := found.Checking; checking != nil {
 		f.Ungranted, err = checking.Ungranted(ctx)
 	} else {
 		f.leftOut = append(f.leftOut, leftOut{"grants-missing", "store.Checking"})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -51,7 +52,7 @@ type Store interface {
 // Health serves health probes for a store. It is safe for concurrent use and does not need to be closed.
 type Health struct {
 	store  Store
-	roles  roles
+	roles  *roles.Store
 	config Config
 
 	answers *recent[Kind]
@@ -94,8 +95,8 @@ func New(st Store, config Config) (*Health, error) {
 		return nil, fmt.Errorf("new health: %w", err)
 	}
 	config.Logger = logs.Or(config.Logger)
-	h := &Health{store: st, roles: rolesOf(st), config: config}
-	h.roles.warnOfMissing(config.Logger)
+	h := &Health{store: st, roles: roles.Of(st), config: config}
+	warnOfMissingRoles(h.roles, config.Logger)
 	h.answers = newRecent(config, h.ask)
 	h.details = newRecent(config, h.look)
 	return h, nil

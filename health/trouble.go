@@ -88,15 +88,15 @@ const busyFor = time.Minute
 
 // probe asks the store. A process must not be taken out of service for being busy.
 func (h *Health) probe(ctx context.Context) error {
-	if h.roles.probing != nil {
-		return h.roles.probing.Probe(ctx)
+	if h.roles.Probing != nil {
+		return h.roles.Probing.Probe(ctx)
 	}
 	_, err := h.store.Reports(ctx, 1)
 	if err == nil {
 		h.wellAt = time.Now()
 		return nil
 	}
-	if ctx.Err() != nil && h.roles.allInUse() && time.Since(h.wellAt) < busyFor {
+	if ctx.Err() != nil && h.roles.AllInUse() > 0 && time.Since(h.wellAt) < busyFor {
 		return nil
 	}
 	return err

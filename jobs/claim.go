@@ -254,8 +254,8 @@ func (r *run) failure(err error) error {
 // The one that has come later sees the other, or both do.
 func (r *run) isAlone(ctx context.Context) (bool, error) {
 	beside, _, err := r.underWay(ctx, r.at, r.claim)
-	excluding, lags := r.store.(store.Excluding)
-	if err != nil || beside > 0 || !lags {
+	excluding := r.roles.Excluding
+	if err != nil || beside > 0 || excluding == nil {
 		return beside == 0, err
 	}
 	return ask(ctx, func(ctx context.Context) (bool, error) { return excluding.Exclude(ctx, r.config.Name, r.claim) })

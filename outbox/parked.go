@@ -166,7 +166,7 @@ func (w *worker) publishParked(ctx context.Context) error {
 // them: its next message is then parked, and published by the following poll.
 func (w *worker) poll(ctx context.Context, resting []string) (store.Holdup, error) {
 	h := &w.parked
-	if reader, is := w.session.store.holdups.(store.RetryReader); is && len(h.keys) >= manyKeys && time.Now().Before(h.keysUntil) {
+	if reader := w.session.retries; reader != nil && len(h.keys) >= manyKeys && time.Now().Before(h.keysUntil) {
 		brief, cancel := context.WithTimeout(ctx, w.session.store.limit)
 		defer cancel()
 		held, err := reader.ReadRetries(brief, w.bucket, w.session.limit(), resting)

@@ -132,6 +132,7 @@ type Relay struct {
 	store   store.Outbox
 	roles   *roles.Store
 	holdups store.HoldupReader // never nil
+	retries store.RetryReader  // nil unless the store has both roles
 	metered metered.Outbox     // nil unless the store charges for each request
 	sink    Sink
 	config  RelayConfig

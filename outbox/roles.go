@@ -12,9 +12,9 @@ import (
 
 // useRoles sets what follows from the store's roles.
 func (r *Relay) useRoles(st *roles.Store) {
-	r.roles, r.holdups = st, st.HoldupReader
-	if r.holdups == nil {
-		r.holdups = onePerKey{r.store}
+	r.roles, r.holdups = st, onePerKey{r.store}
+	if st.HoldupReader != nil {
+		r.holdups, r.retries = st.HoldupReader, st.RetryReader
 	}
 	if st.Metered != nil {
 		r.metered = st.Metered.Metered()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/store"
 )
@@ -184,8 +185,8 @@ func (d Definition[T]) validate() error {
 
 // keeps refuses what exceeds the limits of the store, if it states any.
 func (d Definition[T]) keeps(st Store) error {
-	bounded, is := st.(store.Bounded)
-	if !is {
+	bounded := roles.Of(st).Bounded
+	if bounded == nil {
 		return nil
 	}
 	var wrong []error

@@ -6,13 +6,15 @@ import (
 	"fmt"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
 // Operator applies manual decisions to instances. Use the store's ListSagas to find parked instances, and SagaLog for
 // their history. It needs no running [Runner]: the instance continues when one runs.
 type Operator struct {
-	sagas store.Sagas
+	sagas  store.Sagas
+	timers store.SagaTimers // nil if the store lacks the role
 	// by finds the definition by which an instance is changed. It may read in the change's transaction.
 	by func(ctx context.Context, current store.Saga) (*definition, error)
 	// told, if not nil, is called after each change.
@@ -24,7 +26,7 @@ type Operator struct {
 // NewOperator returns an operator that needs no definitions: it uses the rules that [Runner.Run] stores. Its methods
 // return [store.ErrNoSagaRules] if no runner has stored the rules of an instance's version.
 func NewOperator(st store.Sagas) *Operator {
-	return &Operator{sagas: st, by: storedRules(st)}
+	return &Operator{sagas: st, timers: roles.Of(st).SagaTimers, by: storedRules(st)}
 }
 
 // Expecting returns a copy of o for optimistic locking: its Retry, TurnBack and MarkDone return [store.ErrSagaMoved]
@@ -82,11 +84,10 @@ func (o *Operator) operate(ctx context.Context, id dedup.ClaimID, what event, wh
 
 // pauses reports whether an instance only waits for the next try of its step.
 func (o *Operator) pauses(ctx context.Context, current store.Saga) (bool, error) {
-	timers, has := o.sagas.(store.SagaTimers)
-	if !has || current.Status.Parked() || current.Status.Ended() || current.Awaiting {
+	if o.timers == nil || current.Status.Parked() || current.Status.Ended() || current.Awaiting {
 		return false, nil
 	}
-	return timers.SagaPauses(ctx, current.ID)
+	return o.timers.SagaPauses(ctx, current.ID)
 }
 
 // Choices previews the decisions that an operator can make about an instance.

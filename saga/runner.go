@@ -65,7 +65,7 @@ func NewRunner(st Store, config RunnerConfig, sagas ...Runnable) (*Runner, error
 	for _, one := range sagas {
 		r.pasts[one.runnable().name] = new(past)
 	}
-	r.Operator = Operator{sagas: st, told: r.tell, by: func(_ context.Context, current store.Saga) (*definition, error) {
+	r.Operator = Operator{sagas: st, timers: found.SagaTimers, told: r.tell, by: func(_ context.Context, current store.Saga) (*definition, error) {
 		return known.of(current)
 	}}
 	return r, nil

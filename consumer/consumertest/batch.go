@@ -16,7 +16,6 @@ import (
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/conflict"
 	"github.com/oncebox/oncebox/internal/msgtype/decoded"
-	"github.com/oncebox/oncebox/store"
 )
 
 var errCutShort = errors.New("the batch has ended early, or was rolled back: Deliver the first message that is left to see why")
@@ -114,7 +113,6 @@ func compareBatch(t *testing.T, judge testing.TB, open func(t *testing.T) Case) 
 }
 
 func (h *Harness) takesBatches() bool {
-	_, shares := h.store.(store.Batches)
 	typed, is := h.config.Key.(decoded.Keyer)
-	return is && shares && typed.BatchHandler() != nil
+	return is && h.roles.Batches != nil && typed.BatchHandler() != nil
 }

@@ -58,12 +58,12 @@ type later struct{ delayed, started int }
 
 func (h *Harness) later() (found later) {
 	h.t.Helper()
-	if operator, has := h.store.(store.Operator); has {
+	if operator := h.roles.Operator; operator != nil {
 		state, err := operator.State(context.Background())
 		must(h.t, err)
 		found.delayed = int(state.Delayed)
 	}
-	if sagas, has := h.store.(store.Sagas); has {
+	if sagas := h.roles.Sagas; sagas != nil {
 		for _, name := range h.sagas {
 			live, err := sagas.ListSagas(context.Background(), name, store.SagasLive, 0, page.Messages)
 			must(h.t, err)

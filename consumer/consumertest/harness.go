@@ -144,7 +144,7 @@ func (h *Harness) Deliver(msg *message.Message, faults ...Fault) Delivery {
 // nacked messages again yourself.
 func (h *Harness) DeliverTogether(msgs ...*message.Message) []Delivery {
 	h.t.Helper()
-	if limited, ok := h.store.(store.Limited); ok && limited.MaxUnits() > 0 && len(msgs) > limited.MaxUnits() {
+	if limited := h.roles.Limited; limited != nil && limited.MaxUnits() > 0 && len(msgs) > limited.MaxUnits() {
 		h.t.Fatalf("consumertest: %d messages at once, and the store has %d connections: enlarge its pool", len(msgs), limited.MaxUnits())
 	}
 	meeting := newMeeting(len(msgs))

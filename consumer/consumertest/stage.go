@@ -101,7 +101,7 @@ func (s *stage) add(service rehearsal.Service, to *Provider) {
 		}
 		s.readers = append(s.readers, reader{harnessOf(s.t, service, one, to), one.Topic})
 	}
-	if st, has := service.Store.(store.Outbox); has {
+	if st := roles.Of(service.Store).Outbox; st != nil {
 		s.outboxes = append(s.outboxes, watch(s.t, st))
 	}
 }

@@ -149,9 +149,7 @@ func (c Config) withDefaults(st consumer.LeasedStore) Config {
 	c.KeyReusedStatus = cmp.Or(c.KeyReusedStatus, http.StatusUnprocessableEntity)
 	c.HandlerTimeout = cmp.Or(c.HandlerTimeout, consumer.DefaultHandlerTimeout)
 	lease := cmp.Or(c.Lease, consumer.DefaultLease)
-	if bounded := roles.Of(st).Bounded; bounded != nil {
-		lease += bounded.Bounds().Skew
-	}
+	lease += roles.Of(st).Bounds().Skew
 	c.BusyHold = cmp.Or(c.BusyHold, max(c.HandlerTimeout, lease)+time.Second)
 	if c.OnAnswer == nil {
 		c.OnAnswer = func(context.Context, Answered) {}

@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -72,6 +73,7 @@ type Config struct {
 // to be closed.
 type Ingest struct {
 	store  Store
+	roles  *roles.Store
 	config Config
 	claims *consumer.Consumer
 	outage *outage
@@ -108,7 +110,7 @@ func New(st Store, config Config) (*Ingest, error) {
 	for _, warning := range warnings {
 		config.Logger.Warn(warning, "webhook", config.Name)
 	}
-	return &Ingest{store: st, config: config, claims: claims, outage: newOutage(st)}, nil
+	return &Ingest{store: st, roles: roles.Of(st), config: config, claims: claims, outage: newOutage(st)}, nil
 }
 
 func (c Config) withDefaults() Config {

@@ -142,8 +142,8 @@ const (
 //
 // Invariant: the last entry stays. Its claim waits for replicas, and so for all that the look has seen.
 func (i *Ingest) withoutStored(ctx context.Context, entries []entry) (left []entry) {
-	claims, can := i.store.(store.Forecasting)
-	if !can || len(entries) < longList || i.outage.away.Load() {
+	claims := i.roles.Forecasting
+	if claims == nil || len(entries) < longList || i.outage.away.Load() {
 		return entries
 	}
 	last := len(entries) - 1

@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/contract/note"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
@@ -40,13 +41,13 @@ func (all contracts) of(name string) *contract.Contract {
 var errNoContracts = errors.New("the store has no contracts (store.Contracts): a wrapper must pass that role on")
 
 // readContracts reads all contracts. withReports adds the deployments that have signed none.
-func readContracts(ctx context.Context, st Store, withReports bool) (all contracts, err error) {
+func readContracts(ctx context.Context, st *roles.Store, withReports bool) (all contracts, err error) {
 	all = contracts{
 		byName: make(map[string]*contract.Contract), revisions: make(map[string]int64), unkept: errNoContracts,
 		reports: make(map[string]store.Reported), observers: make(map[string]store.Reported), outsets: make(map[string]*outset),
 	}
 	var stored []store.Contract
-	if keeper, can := st.(store.Contracts); can {
+	if keeper := st.Contracts; keeper != nil {
 		if stored, all.unkept = keeper.Contracts(ctx); all.unkept != nil && !note.IsUnprepared(all.unkept) {
 			return all, all.unkept
 		}
@@ -85,8 +86,8 @@ func (all *contracts) decode(rows []store.Contract) error {
 	return nil
 }
 
-func (all contracts) adoptReports(ctx context.Context, st Store) error {
-	reports, err := triage.ReportsOf(ctx, st, "", store.ReportsDistinct)
+func (all contracts) adoptReports(ctx context.Context, st *roles.Store) error {
+	reports, err := triage.ReportsOf(ctx, st.Watched, "", store.ReportsDistinct)
 	for _, one := range slices.Backward(reports) {
 		if one.Consumer.Shadow {
 			all.observers[one.Consumer.Name] = one
@@ -100,12 +101,12 @@ func (all contracts) adoptReports(ctx context.Context, st Store) error {
 
 // change applies an edit to the contract of a consumer, and stores the result if that differs and the store keeps any. Errors
 // include [store.ErrConflict].
-func (all contracts) change(ctx context.Context, st Store, name string, edit func(*contract.Contract)) error {
+func (all contracts) change(ctx context.Context, st *roles.Store, name string, edit func(*contract.Contract)) error {
 	before := all.of(name).Encode(store.MaxContractBytes)
 	edit(all.of(name))
 	after := all.of(name).Encode(store.MaxContractBytes)
-	keeper, can := st.(store.Contracts)
-	if !can || all.unkept != nil || bytes.Equal(before, after) {
+	keeper := st.Contracts
+	if keeper == nil || all.unkept != nil || bytes.Equal(before, after) {
 		return nil //nolint:nilerr // unkept is no failure of this change
 	}
 	err := keeper.SaveContract(ctx, store.Contract{Consumer: name, Revision: all.revisions[name] + 1, Terms: after})
@@ -116,8 +117,8 @@ func (all contracts) change(ctx context.Context, st Store, name string, edit fun
 }
 
 // readAt is readContracts with the store's time.
-func readAt(ctx context.Context, st Store, withReports bool) (all contracts, now time.Time, err error) {
-	if now, err = st.Now(ctx); err == nil {
+func readAt(ctx context.Context, st *roles.Store, withReports bool) (all contracts, now time.Time, err error) {
+	if now, err = st.Clock.Now(ctx); err == nil {
 		all, err = readContracts(ctx, st, withReports)
 	}
 	return all, now.UTC(), err

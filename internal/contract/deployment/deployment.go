@@ -17,6 +17,7 @@ import (
 	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/internal/rebuild"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -33,7 +34,8 @@ type Store interface {
 type Deployment struct {
 	// Store is the service's. Apart is the same on connections of its own, for all that is asked after the start: a message that
 	// is looked at in advance holds one of the service's.
-	Store, Apart Store
+	Store Store
+	Apart *roles.Store
 	// Consumers are those with a subscription of the service's.
 	Consumers []*Consumer
 	// OnQueues means that the broker gives each message to only one of its readers.
@@ -42,6 +44,7 @@ type Deployment struct {
 	Firsts <-chan struct{}
 	Logger *slog.Logger
 
+	found   atomic.Pointer[roles.Store] // the roles of Store
 	peers   peers
 	follows bool  // pauses and rebuilds
 	obeyed  int64 // their last revision
@@ -74,6 +77,14 @@ type Consumer struct {
 
 	backlog horizon.Backlog
 	began   contract.Reading // the rules under which it began, once it has signed
+}
+
+// roles returns those of Store.
+func (r *Deployment) roles() *roles.Store {
+	if r.found.Load() == nil {
+		r.found.Store(roles.Of(r.Store))
+	}
+	return r.found.Load()
 }
 
 // named returns the consumer of that name, or nil.

@@ -16,7 +16,7 @@ import (
 
 // Follow passes each change on to the consumers, until ctx ends.
 func (r *Deployment) Follow(ctx context.Context) {
-	for r.follows && lifecycle.AwaitChange(ctx, roles.Of(r.Store).Lifecycle, r.obeyed) {
+	for r.follows && lifecycle.AwaitChange(ctx, r.roles().Lifecycle, r.obeyed) {
 		r.FollowOnce(ctx)
 	}
 }
@@ -27,15 +27,15 @@ func (r *Deployment) FollowOnce(ctx context.Context) {
 		return
 	}
 	// The server may have had no connection left to give. The consumers report an outage.
-	if err := r.followOn(ctx, r.Store); errors.Is(err, store.ErrNoRights) {
+	if err := r.followOn(ctx, r.roles()); errors.Is(err, store.ErrNoRights) {
 		r.faults.Log(ctx, r.Logger, slog.LevelError, "", "service can't see whether its consumers are paused", "error", err)
 	}
 }
 
-func (r *Deployment) followOn(ctx context.Context, st Store) error {
+func (r *Deployment) followOn(ctx context.Context, st *roles.Store) error {
 	reading, cancel := context.WithTimeout(ctx, lifecycle.ObeyedWithin)
 	defer cancel()
-	state, err := lifecycle.Read(reading, roles.Of(st).Lifecycle)
+	state, err := lifecycle.Read(reading, st.Lifecycle)
 	if err == nil {
 		r.obey(ctx, state)
 	}

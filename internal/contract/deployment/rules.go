@@ -8,13 +8,14 @@ import (
 
 	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/contract/note"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
 // A stricter rule is for new consumers, and for programs that ask for it. This file finds out which rules a consumer has.
 
 // readingOf returns the rules under which a consumer began.
-func (all contracts) readingOf(ctx context.Context, st Store, name string) (contract.Reading, error) {
+func (all contracts) readingOf(ctx context.Context, st *roles.Store, name string) (contract.Reading, error) {
 	if errors.Is(all.unkept, store.ErrNoTables) { // the schema is still that of release a31056e4
 		return contract.Lenient, nil
 	}
@@ -35,7 +36,7 @@ func (all contracts) readingOf(ctx context.Context, st Store, name string) (cont
 	case !all.comeFromLenient():
 		return contract.Strict, nil
 	}
-	whole, err := st.Overview(ctx) // it may have waited for its first message
+	whole, err := st.Watched.Overview(ctx) // it may have waited for its first message
 	if slices.ContainsFunc(whole.Consumers, func(one store.ConsumerState) bool { return one.Name == name }) {
 		return contract.Lenient, nil
 	}
@@ -60,16 +61,16 @@ func (c *Consumer) rules(began contract.Reading) contract.Reading { return cmp.O
 
 // AnyLenient reports whether the store shows that a consumer has the lenient rules.
 func (r *Deployment) AnyLenient(ctx context.Context) bool {
-	all, err := readContracts(ctx, r.Store, true)
+	all, err := readContracts(ctx, r.roles(), true)
 	return err == nil && slices.ContainsFunc(r.Consumers, func(one *Consumer) bool {
-		began, err := all.readingOf(ctx, r.Store, one.Name)
+		began, err := all.readingOf(ctx, r.roles(), one.Name)
 		return err == nil && one.rules(began) == contract.Lenient
 	})
 }
 
 // AnyGuessing reports whether the store shows that a consumer began under release e0af4f26.
 func (r *Deployment) AnyGuessing(ctx context.Context) bool {
-	all, err := readContracts(ctx, r.Store, false)
+	all, err := readContracts(ctx, r.roles(), false)
 	return err == nil && slices.ContainsFunc(r.Consumers, func(one *Consumer) bool {
 		return all.of(one.Name).IsSigned() && all.of(one.Name).Reading == contract.Guessing
 	})

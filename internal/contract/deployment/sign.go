@@ -23,10 +23,10 @@ import (
 func (r *Deployment) compare(ctx context.Context, all contracts, d *Consumer, now time.Time) (verdict contract.Verdict, began contract.Reading) {
 	name := d.Name
 	own := all.of(name)
-	began, err := all.readingOf(ctx, r.Store, name)
+	began, err := all.readingOf(ctx, r.roles(), name)
 	start := contract.Start{Terms: d.Terms, At: now, Lenient: d.rules(began) == contract.Lenient, Accepts: d.KeysMayChange, Leaves: d.Leaves}
 	_, start.HasRun = all.reports[name]
-	if reader, can := r.Store.(store.DeferralReader); can && err == nil && own.Last() != nil && !own.IsLast(d.Terms) {
+	if reader := r.roles().DeferralReader; reader != nil && err == nil && own.Last() != nil && !own.IsLast(d.Terms) {
 		var deferrals []store.Deferrals
 		deferrals, err = reader.Deferrals(ctx)
 		start.Waiting = slices.ContainsFunc(deferrals, func(of store.Deferrals) bool { return of.Consumer == name && of.Messages > 0 })
@@ -109,7 +109,7 @@ func (r *Deployment) Check(ctx context.Context) (err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	all, now, err := readAt(ctx, r.Store, true)
+	all, now, err := readAt(ctx, r.roles(), true)
 	if err != nil {
 		return mistake.Within("database", err)
 	}
@@ -142,7 +142,7 @@ func (r *Deployment) sign(ctx context.Context, unsigned ...*Consumer) (s signed,
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	s.began = make(map[string]contract.Reading)
-	s.contracts, s.at, err = readAt(ctx, r.Store, true)
+	s.contracts, s.at, err = readAt(ctx, r.roles(), true)
 	for err == nil && len(unsigned) > 0 {
 		d := unsigned[0]
 		name := d.Name
@@ -154,14 +154,14 @@ func (r *Deployment) sign(ctx context.Context, unsigned ...*Consumer) (s signed,
 			s.news, err = true, r.announce(ctx, s.contracts, d)
 		}
 		if err == nil {
-			err = s.change(ctx, r.Store, name, func(c *contract.Contract) {
+			err = s.change(ctx, r.roles(), name, func(c *contract.Contract) {
 				if r.enter(c, d, began, s.at); !d.Observes {
 					c.Took = slices.Compact(slices.Sorted(slices.Values(slices.Concat(c.Took, verdict.Took))))
 				}
 			})
 		}
 		if errors.Is(err, store.ErrConflict) {
-			s.contracts, err = readContracts(ctx, r.Store, true)
+			s.contracts, err = readContracts(ctx, r.roles(), true)
 			continue
 		}
 		for _, change := range verdict.Warnings {
@@ -241,5 +241,5 @@ func (r *Deployment) announce(ctx context.Context, all contracts, d *Consumer) e
 	report := store.Report{Consumer: last.Consumer, Clock: time.Now(), Settings: last.Settings}
 	report.Settings.Types, report.Settings.Braking, report.Settings.Retired = strings.Join(lines, "\n"), false, false
 	_, _ = rand.Read(report.Process[:]) // never fails
-	return r.Store.ReportConsumer(ctx, report)
+	return r.roles().Watched.ReportConsumer(ctx, report)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/outbox"
@@ -16,24 +17,19 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// answering is a store on which commands can be received.
-type answering interface {
-	store.Repairs
-	store.Sagas
-	store.Appender
-}
-
 // Resolve stores an operator's decision about a record. If that ends a command whose saga waits, it answers the saga in the same
 // transaction, since no delivery will. It finds the command in its dead letter. The errors are those of st.
 func Resolve(ctx context.Context, st store.Resolver, record store.RecordState, decision store.Resolution) (answered bool, err error) {
 	var write func(context.Context) error
-	if full, can := st.(answering); can && ends(record, decision.Verb) {
-		command, paired, err := commandOf(ctx, full, record.ClaimID)
+	found := roles.Of(st)
+	receivesCommands := found.Repairs != nil && found.Sagas != nil && found.Appender != nil
+	if receivesCommands && ends(record, decision.Verb) {
+		command, paired, err := commandOf(ctx, found.Repairs, record.ClaimID)
 		if err != nil {
 			return false, fmt.Errorf("read the command, to answer its saga: %w", err)
 		}
 		if command != nil {
-			write = func(ctx context.Context) error { return answer(ctx, full, record.Consumer, command, paired, decision) }
+			write = func(ctx context.Context) error { return answer(ctx, found, record.Consumer, command, paired, decision) }
 		}
 	}
 	err = st.Resolve(ctx, decision, write)
@@ -74,7 +70,7 @@ func commandOf(ctx context.Context, st store.Repairs, claim dedup.ClaimID) (comm
 
 // answer writes the ending and the answer. A compensation gets an ending too: its saga retries it under another key, so its letter
 // must not run it again.
-func answer(ctx context.Context, st answering, by store.Consumer, command *message.Message, paired bool, decision store.Resolution) error {
+func answer(ctx context.Context, st *roles.Store, by store.Consumer, command *message.Message, paired bool, decision store.Resolution) error {
 	to, err := address.From(command.Metadata)
 	if err != nil {
 		return err
@@ -92,10 +88,10 @@ func answer(ctx context.Context, st answering, by store.Consumer, command *messa
 	if err != nil {
 		return err
 	}
-	if _, err := (Book{st, by}).Keep(ctx, to, end); err != nil {
+	if _, err := (Book{st.Sagas, by}).Keep(ctx, to, end); err != nil {
 		return err
 	}
-	return st.Append(ctx, encoded)
+	return st.Appender.Append(ctx, encoded)
 }
 
 // Decision returns the order to resolve a record, provided that the record has not changed.
