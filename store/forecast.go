@@ -107,7 +107,7 @@ func (p Prospect) OnlyAsNew() bool { return p == AlreadyDone || p == PartlyDone 
 var ErrChanged = errors.New("letter has changed since it was seen: look again")
 
 // Prospect predicts the result of redriving a letter of this intent, assuming that its message can be sent. It also
-// returns [Forecast].Until.
+// returns [Forecast].Until. Pass a letter that has no ClaimID with its Metadata, which say when it failed first.
 func (s Standing) Prospect(letter StoredLetter) (Prospect, time.Time) {
 	claimed := s.Claim != nil || s.Record != nil
 	says := func(err error) bool { return sagaletter.Says(letter.Reason, err) }
@@ -124,18 +124,29 @@ func (s Standing) Prospect(letter StoredLetter) (Prospect, time.Time) {
 			return prospect, until
 		}
 	}
-	// Redriving another letter of the same intent frees this letter's claim. The claim of that run is later swept
-	// like any other.
-	freed := !claimed && !letter.ClaimID.IsZero() && letter.Class != dedup.ClassKeyReused
 	switch {
 	case s.Claim != nil && !s.Claim.Failed:
 		return AlreadyDone, time.Time{}
-	case letter.Class == dedup.ClassExpired, letter.Class == dedup.ClassIndeterminate && s.Record == nil, freed && s.Forgotten.After(letter.FirstAt):
+	case letter.Class == dedup.ClassExpired, letter.Class == dedup.ClassIndeterminate && s.Record == nil, !claimed && s.mayHaveForgotten(letter):
 		return TooOld, time.Time{}
 	case letter.Class == dedup.ClassInvalidKey:
 		return NoKey, time.Time{}
 	}
 	return prospect, until
+}
+
+// mayHaveForgotten reports whether the intent of a letter may have had a claim that was swept, or lost in a restore.
+//
+// Invariant: no letter becomes safe by growing old.
+func (s Standing) mayHaveForgotten(letter StoredLetter) bool {
+	switch {
+	case letter.Class == dedup.ClassKeyReused: // the key was claimed before the letter, and nothing says how long before
+		return !s.Forgotten.IsZero()
+	case letter.ClaimID.IsZero(): // a readable copy may have run at any time since the first failure
+		return s.Forgotten.After(letter.firstFailure())
+	default: // the redrive of another letter has freed the claim, and has run
+		return s.Forgotten.After(letter.FirstAt)
+	}
 }
 
 // ofRecord is Prospect for the leased path. An unknown outcome must be resolved first, even with AsNew: a new

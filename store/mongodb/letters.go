@@ -154,14 +154,17 @@ func (s *Store) DropLetter(ctx context.Context, order store.LetterOrder) error {
 		if err != nil {
 			return err
 		}
-		inFlight := false
+		letter, inFlight := doc.head(), false
 		if rules.Conditional(order) {
 			inFlight, err = s.isInFlight(ctx, doc, known)
+		}
+		if err == nil && order.Expect != "" && letter.ClaimID.IsZero() { // its forecast needs the metadata
+			letter, err = s.wholeLetter(ctx, doc)
 		}
 		if err != nil {
 			return err
 		}
-		if err := rules.MayDrop(order, doc.head(), known.Standing, inFlight); err != nil {
+		if err := rules.MayDrop(order, letter, known.Standing, inFlight); err != nil {
 			return err
 		}
 		return w.dropLetter(ctx, doc, order, store.VerbDrop)

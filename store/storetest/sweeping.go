@@ -199,6 +199,26 @@ var keeping = []fact{
 		b.refused(redrive(letter), store.ErrClaimTaken, "undone")
 		b.refused(asNew(letter), store.ErrClaimTaken, "undone")
 	}},
+	{"the letter of a reused key does not run once the key's older claim is swept", withUnits | withOutbox | withSweeping | withWatched | withRepairs, func(t *testing.T, b bench) {
+		b.finish(claimOf(t, "1"), "one")
+		b.advance(20 * time.Hour)
+		letter := b.quarantined(letterOf(claimOf(t, "1")), dedup.ClassKeyReused)
+		b.advance(5 * time.Hour)
+		b.report(1, 0)
+		b.sweep(store.SweepClaims)
+		b.refused(redrive(letter), store.ErrClaimTaken, "forgotten|another intent")
+	}},
+	{"a letter without a key is sent only as new once the claims of its time are swept", withUnits | withOutbox | withSweeping | withWatched | withRepairs, func(t *testing.T, b bench) {
+		unread := letterOf(claimOf(t, "1"))
+		unread.ClaimID = dedup.ClaimID{}
+		letter := b.quarantined(unread, dedup.ClassInvalidKey)
+		b.finish(claimOf(t, "1"), "its readable copy")
+		b.advance(25 * time.Hour)
+		b.report(1, 0)
+		b.sweep(store.SweepClaims)
+		b.refused(redrive(letter), store.ErrClaimTaken, "forgotten")
+		b.redriven(asNew(letter))
+	}},
 	{"a failure that is told late does not hide that the intent was undone", withUnits | withOutbox | withRepairs, func(t *testing.T, b bench) {
 		letter := b.undone(claimOf(t, "do"))
 		_, err := b.Inbox.Fail(t.Context(), failure(claimOf(t, "do"), dedup.ClassTransient))

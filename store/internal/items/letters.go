@@ -70,6 +70,18 @@ func (s *Store) wholeLetter(ctx context.Context, d *letterDoc) (store.StoredLett
 	return letter, whole.body, nil
 }
 
+// letterToJudge returns as much of a letter as [store.Standing.Prospect] needs. Without its content, that is the head.
+func (s *Store) letterToJudge(ctx context.Context, d *letterDoc) (store.StoredLetter, error) {
+	if !d.ClaimID.IsZero() {
+		return d.head(), nil
+	}
+	letter, _, err := s.wholeLetter(ctx, d)
+	if errors.Is(err, store.ErrNoLetter) {
+		return d.head(), nil
+	}
+	return letter, err
+}
+
 // Quarantine stores a dead letter without a claim; see [store.Base].
 func (s *Store) Quarantine(ctx context.Context, letter store.DeadLetter) error {
 	if err := rules.CheckQuarantine(letter); err != nil {

@@ -74,7 +74,11 @@ func (s *Store) DropLetter(ctx context.Context, order store.LetterOrder) error {
 		if err != nil {
 			return err
 		}
-		refusal := rules.MayDrop(order, r.letter.head(), r.known, r.intent.isMarked(e.at))
+		letter, err := s.letterToJudge(ctx, r.letter)
+		if err != nil {
+			return err
+		}
+		refusal := rules.MayDrop(order, letter, r.known, r.intent.isMarked(e.at))
 		e.removeLetter(r, store.VerbDrop, order)
 		return refusal
 	})
@@ -94,8 +98,13 @@ func (s *Store) ReleaseLetter(ctx context.Context, order store.RedriveOrder) err
 	}
 	return s.change(ctx, doing, func(e *edit) error {
 		r, err := e.repairOf(ctx, order.Letter)
+		if err != nil {
+			return err
+		}
+		letter, err := s.letterToJudge(ctx, r.letter)
 		if err == nil {
-			err = rules.MayRedrive(order, r.letter.head(), r.known, r.intent.isMarked(e.at))
+			letter.Unreadable = nil // a release sends nothing
+			err = rules.MayRedrive(order, letter, r.known, r.intent.isMarked(e.at))
 		}
 		if err != nil || order.Dry {
 			return err
@@ -198,9 +207,13 @@ func (s *Store) forecast(ctx context.Context, letters []store.StoredLetter, addW
 		if d.ClaimID != letters[i].ClaimID {
 			return nil, fmt.Errorf("forecast: ClaimID: is not that of letter %s", dedup.ClaimID(d.ID))
 		}
+		var letter store.StoredLetter
+		if letter, err = s.letterToJudge(ctx, d); err != nil {
+			break
+		}
 		if standings[i].Forgotten, err = s.Forgotten(ctx, d.Consumer); err == nil {
 			one.Letter = d.head()
-			one.Prospect, one.Until = standings[i].Prospect(one.Letter)
+			one.Prospect, one.Until = standings[i].Prospect(letter)
 			err = addWay(d, one)
 		}
 	}
