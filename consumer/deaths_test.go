@@ -176,3 +176,68 @@ func TestDeaths_AnOutageIsNone(t *testing.T) {
 		}
 	})
 }
+
+// slowMarks is a store that takes a second to remove marks, and knows how many each claim has.
+type slowMarks struct {
+	*memory.Store
+
+	mu    sync.Mutex
+	marks map[dedup.ClaimID]int
+}
+
+func (s *slowMarks) BeginRuns(ctx context.Context, of store.Consumer, claims []dedup.ClaimID, alone bool) ([]int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	deaths, err := s.Store.BeginRuns(ctx, of, claims, alone)
+	for i, before := range deaths {
+		if alone || before == 0 {
+			s.marks[claims[i]]++
+		}
+	}
+	return deaths, err
+}
+
+func (s *slowMarks) EndRuns(ctx context.Context, claims []dedup.ClaimID) error {
+	time.Sleep(time.Second)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, claim := range claims {
+		delete(s.marks, claim)
+	}
+	return s.Store.EndRuns(ctx, claims)
+}
+
+// requireNoneBlamed fails if a death now would be the third of any claim but the one that runs.
+func (s *slowMarks) requireNoneBlamed(t *testing.T, running dedup.ClaimID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for claim, marks := range s.marks {
+		assert.False(t, claim != running && marks > 1, "a death in this handler would be blamed on a neighbour")
+	}
+}
+
+func TestDeaths_NoRedeliveryRunsWhileItsDeathWouldBeBlamedOnASuspect(t *testing.T) {
+	for name, c := range map[string]struct{ suspects, attempts int }{
+		"a suspect's mark is removed late":     {4, 10},
+		"the guilty message is no suspect yet": {1, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				st := &slowMarks{Store: memory.New(), marks: make(map[dedup.ClaimID]int)}
+				for i := range c.suspects {
+					_, err := st.BeginRuns(t.Context(), store.Consumer{}, []dedup.ClaimID{claimOfUUID(t, i).ID}, false)
+					require.NoError(t, err)
+				}
+				books, err := consumer.New(st, consumer.Config{Name: "books", Key: consumer.MessageUUID(), MaxAttempts: c.attempts, BusyHold: time.Minute})
+				require.NoError(t, err)
+				redeliverAll(t, books.Middleware(func(msg *message.Message) ([]*message.Message, error) {
+					time.Sleep(50 * time.Millisecond)
+					number, err := strconv.Atoi(msg.UUID)
+					st.requireNoneBlamed(t, claimOfUUID(t, number).ID)
+					return nil, err
+				}))
+				require.Empty(t, st.marks)
+			})
+		})
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
@@ -108,8 +109,9 @@ type Core struct {
 	doubtful  repeats.Counts[dedup.ClaimID] // see spareRuns
 	keyPanics repeats.Counts[string]        // by message ID
 
-	unwatched atomic.Int64 // no run is marked until then, in Unix nanoseconds
-	leftovers leftovers
+	unwatched  atomic.Int64 // no run is marked until then, in Unix nanoseconds
+	leftovers  leftovers
+	markedRuns *semaphore.Weighted // see allSeats
 
 	voice     voice
 	reports   *reports
@@ -127,6 +129,7 @@ func newCore(st store.Inbox, config Config) *Core {
 		pause:    newPause(),
 		reports:  newReports(config),
 
+		markedRuns:      semaphore.NewWeighted(allSeats),
 		beginDeadline:   deadline.New(config.HandlerTimeout+config.Wait, errBeginTimeout),
 		handlerDeadline: deadline.New(config.HandlerTimeout, errHandlerTimeout),
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -34,6 +35,38 @@ type watching struct {
 	doubted, marked bool
 	// lockedUntil is its value of suspectLockedUntil while it has that lock, or 0.
 	lockedUntil int64
+	// seats is how much of [Core].markedRuns it holds. The first delivery of a batch holds them for all.
+	seats int64
+}
+
+// allSeats is the size of [Core].markedRuns. A marked run takes one seat. A suspect whom one more death would make a dead letter
+// takes all: the guilty message may have fewer marks than its neighbour, and be no suspect yet.
+const allSeats = math.MaxInt32
+
+// takeSeats waits for seats. After a handler's timeout it goes on without them, since their holder may hang.
+func (c *Core) takeSeats(ctx context.Context, d *delivery, seats int64) {
+	c.leaveSeats(d)
+	ctx, cancel := context.WithTimeout(ctx, c.config.HandlerTimeout)
+	defer cancel()
+	if c.markedRuns.Acquire(ctx, seats) == nil {
+		d.seats = seats
+	}
+}
+
+func (c *Core) leaveSeats(d *delivery) {
+	if d.seats > 0 {
+		c.markedRuns.Release(d.seats)
+		d.seats = 0
+	}
+}
+
+// markSuspect marks the run of a suspect that has the lock. deaths is how many it has been part of.
+func (c *Core) markSuspect(ctx context.Context, d *delivery, deaths int) error {
+	if deaths+1 >= c.mostDeaths() {
+		c.takeSeats(ctx, d, allSeats)
+	}
+	_, err := c.recordRunStart(ctx, true, d)
+	return err
 }
 
 // suspectLockedUntil is when the suspect that is running loses its lock, in Unix nanoseconds; 0 if there is none. It belongs to the
@@ -44,7 +77,7 @@ var suspectLockedUntil atomic.Int64
 // next crash shows which is guilty.
 func (c *Core) tryLockSuspect(d *delivery) bool {
 	now, held := time.Now(), suspectLockedUntil.Load()
-	until := now.Add(2 * c.config.HandlerTimeout).UnixNano() // its handler may hang
+	until := now.Add(2 * (c.config.HandlerTimeout + settleTimeout)).UnixNano() // for its seats, its handler and both writes of its mark
 	if d.lockedUntil == 0 && held < now.UnixNano() && suspectLockedUntil.CompareAndSwap(held, until) {
 		d.lockedUntil = until
 	}
@@ -82,6 +115,9 @@ func (c *Core) recordRunStart(ctx context.Context, alone bool, all ...*delivery)
 	for i, d := range all {
 		claims[i] = d.claim.ID
 	}
+	if !alone {
+		c.takeSeats(ctx, all[0], 1)
+	}
 	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
 	if err = c.endRuns(bounded, nil); err == nil {
@@ -100,14 +136,19 @@ func (c *Core) recordRunStart(ctx context.Context, alone bool, all ...*delivery)
 		d.doubted = err != nil
 		d.marked = err == nil && !unready && (alone || deaths[i] == 0)
 	}
+	if !slices.ContainsFunc(all, func(d *delivery) bool { return d.marked }) {
+		c.leaveSeats(all[0])
+	}
 	return deaths, err
 }
 
 // recordRunEnd removes the marks of deliveries, and unlocks. Every delivery defers it.
+//
+// Invariant: the marks go first. The next suspect may kill the process, and each mark that is left counts as a death.
 func (c *Core) recordRunEnd(ctx context.Context, all ...*delivery) {
 	var claims []dedup.ClaimID
 	for _, d := range all {
-		if d.unlockSuspect(); d.marked {
+		if d.marked {
 			claims, d.marked = append(claims, d.claim.ID), false
 		}
 	}
@@ -115,6 +156,10 @@ func (c *Core) recordRunEnd(ctx context.Context, all ...*delivery) {
 		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 		defer cancel()
 		_ = c.endRuns(bounded, claims)
+	}
+	for _, d := range all {
+		c.leaveSeats(d)
+		d.unlockSuspect()
 	}
 }
 
@@ -163,7 +208,8 @@ func (c *Transactional) watchForDeath(ctx context.Context, d *delivery, busy *bu
 	if err != nil {
 		return true, c.ackOrNack(ctx, d, dedup.ClassInfrastructure, err)
 	}
-	switch deaths := found[0] + 1; { // the first was not marked
+	deaths := found[0] + 1 // the first was not marked
+	switch {
 	case deaths == 1:
 		return false, nil
 	case deaths >= c.mostDeaths():
@@ -178,7 +224,7 @@ func (c *Transactional) watchForDeath(ctx context.Context, d *delivery, busy *bu
 			return true, c.nack(ctx, d, d.event(EventBusy), ErrBusy)
 		}
 	}
-	if _, err := c.recordRunStart(ctx, true, d); err != nil {
+	if err := c.markSuspect(ctx, d, deaths); err != nil {
 		return true, c.ackOrNack(ctx, d, dedup.ClassInfrastructure, err)
 	}
 	return false, nil
@@ -367,7 +413,7 @@ func (c *Core) readSuspect(ctx context.Context, d *delivery, deaths int, read fu
 			return errUnread
 		}
 	}
-	_, _ = c.recordRunStart(ctx, true, d) // after a failure, one death may go unnoticed
+	_ = c.markSuspect(ctx, d, deaths+1) // after a failure, one death may go unnoticed
 	read()
 	return nil
 }
