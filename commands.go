@@ -18,6 +18,7 @@ import (
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/internal/sagas/receiver"
 	"github.com/oncebox/oncebox/internal/text/mistake"
+	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -139,7 +140,7 @@ func (p commandPair[U, C, R]) addTo(c *core) {
 	undoing.Undoes, undoing.Run = true, func(ctx context.Context, compensation reflect.Value, of []byte) ([]byte, booking, error) {
 		result, err := msgtype.DecodeResult[R](&c.types, of)
 		if err != nil {
-			return nil, nil, dedup.Permanent(dedup.NoEffect(err))
+			return nil, nil, unavailable.OrPermanent(dedup.NoEffect(err))
 		}
 		return p.undo(ctx, msgtype.As[U](compensation), result)
 	}

@@ -35,7 +35,8 @@ type Type[T any] struct {
 	Version func(T) (entity string, version int64)
 	// Decode and Encode convert between a payload and a value. They default to protobuf for a proto.Message, which is
 	// also read from JSON, and else to encoding/json. Decode gets the payload as it was sent, in any envelope.
-	// Its error dead-letters the message; its text is stored and logged, so it should not quote the payload.
+	// Its error dead-letters the message, unless it is an outage, such as one marked by dedup.NotNow: the message then waits, and keeps
+	// its place. The error's text is stored and logged, so it should not quote the payload.
 	Decode func(payload []byte) (T, error)
 	Encode func(T) ([]byte, error)
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/internal/sagas/receiver"
 	"github.com/oncebox/oncebox/internal/text/mistake"
+	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/outbox"
 )
 
@@ -81,7 +81,7 @@ func bookerOf[T, R, Tx any](s *Service[Tx], book func(context.Context, Tx, T, R)
 	return func(ctx context.Context, value reflect.Value, found []byte) error {
 		result, err := msgtype.DecodeResult[R](&s.types, found)
 		if err != nil {
-			return dedup.Permanent(fmt.Errorf("the reconciler's answer needs a Body that decodes as %v: %w", reflect.TypeFor[R](), err))
+			return unavailable.OrPermanent(fmt.Errorf("the reconciler's answer needs a Body that decodes as %v: %w", reflect.TypeFor[R](), err))
 		}
 		return bookingOf(s, book, msgtype.As[T](value), result)(ctx)
 	}

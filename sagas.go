@@ -16,6 +16,7 @@ import (
 	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/internal/sagas/handle"
 	"github.com/oncebox/oncebox/internal/text/mistake"
+	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -112,7 +113,7 @@ func Request[T, C, R, Tx any](s *Service[Tx], topic string, command func(data *T
 		if err == nil {
 			take(data, result)
 		}
-		return dedup.Permanent(err)
+		return unavailable.OrPermanent(err)
 	})
 }
 

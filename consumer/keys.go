@@ -17,6 +17,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/msgtype/decoded"
+	"github.com/oncebox/oncebox/internal/unavailable"
 )
 
 // ErrNoKey means that the key is absent from a message. [FirstOf] then tries its next Keyer; if there is
@@ -24,7 +25,8 @@ import (
 var ErrNoKey = errors.New("message has no key")
 
 // Keyer extracts the idempotency key of a message, which identifies its intent and is the same on every
-// delivery. If the key is absent, the error wraps [ErrNoKey]. Any error dead-letters the message.
+// delivery. If the key is absent, the error wraps [ErrNoKey]. Any error dead-letters the message, except an outage, such
+// as one marked by dedup.NotNow. The message is then redelivered. The same holds for fingerprints and versions.
 //
 // Implementations must be safe for concurrent use and must not modify the message. They must not use the
 // store's pool, because the previous message may still hold its connection.
@@ -406,8 +408,10 @@ func BusinessKey[T any, K comparable](pick func(T) K) Keyer {
 			return dedup.Key{}, errNoPayload
 		}
 		var body T
-		if err := json.Unmarshal(msg.Payload, &body); err != nil {
-			// The decoder's own error may quote the payload.
+		switch err := json.Unmarshal(msg.Payload, &body); { // the decoder's own error may quote the payload
+		case unavailable.IsOutage(err):
+			return dedup.Key{}, dedup.NotNow(fmt.Errorf("business key: a field of %T that decodes itself has an outage", body))
+		case err != nil:
 			return dedup.Key{}, fmt.Errorf("business key: payload does not fit %T", body)
 		}
 		picked := pick(body)

@@ -35,7 +35,8 @@ type Config struct {
 	Name string
 	// Scope returns the authenticated caller: a user, an account or a tenant. Keys are unique within a scope, and
 	// responses are replayed only within it, so a client must not be able to choose it. An error refuses the
-	// request, with or without a key. It is not asked about a GET, HEAD or OPTIONS, so it does not replace authentication. Use
+	// request, with or without a key: with status 403, or 503 if dedup.NotNow marks it.
+	// It is not asked about a GET, HEAD or OPTIONS, so it does not replace authentication. Use
 	// [Everyone] if keys have no owner. Required.
 	Scope func(*http.Request) (string, error)
 	// Recovery is the recovery path for a request whose outcome is unknown, because its process died or its handler

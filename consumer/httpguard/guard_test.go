@@ -160,3 +160,12 @@ func TestMiddleware_WritesOfTheSettlementComeWithTheAnswerOnly(t *testing.T) {
 	require.Equal(t, http.StatusOK, b.send(order(otherKey, nil), paying(http.StatusOK)).Code)
 	require.Equal(t, []string{"200"}, b.store.Keys())
 }
+
+func TestMiddleware_AnOutageOfScopeAsksForARetry(t *testing.T) {
+	t.Parallel()
+	b := setup(t, func(config *httpguard.Config) {
+		config.Scope = func(*http.Request) (string, error) { return "", dedup.NotNow(http.ErrServerClosed) }
+	})
+	refused(t, b.send(order(key, nil), b.charge), http.StatusServiceUnavailable, "unavailable")
+	b.charged(0)
+}

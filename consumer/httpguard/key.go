@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
 )
 
 // keyOf returns the key of a request: the caller's scope and the ID that the client chose.
@@ -58,6 +59,9 @@ func (g *Guard) invalidKey(err error) *problem {
 
 func (g *Guard) unknownScope(r *http.Request, err error) *problem {
 	g.tally.Log(r.Context(), g.config.Logger, slog.LevelWarn, "scope", "request has no scope for its key", "guard", g.config.Name, "reason", err)
+	if dedup.ClassOf(err) == dedup.ClassInfrastructure {
+		return g.problemOf(store.ErrUnavailable)
+	}
 	return refuse(http.StatusForbidden, "scope_unknown", "It is not known on whose behalf this request comes.")
 }
 

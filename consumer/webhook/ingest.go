@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -152,6 +153,8 @@ func (i *Ingest) take(ctx context.Context, r *Request) answer {
 	switch refused := errors.Join(unread, unusable); {
 	case err != nil:
 		return answer{status: http.StatusServiceUnavailable, reason: err}
+	case dedup.ClassOf(unread) == dedup.ClassInfrastructure:
+		return answer{status: http.StatusServiceUnavailable, reason: unread}
 	case refused != nil:
 		return answer{status: http.StatusBadRequest, reason: refused}
 	case tooLarge != nil:

@@ -20,6 +20,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/webhook"
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -74,6 +75,13 @@ func TestIngest_NothingIsReadBeforeTheSignatureIsChecked(t *testing.T) {
 	require.Zero(t, read)
 	b.status(http.StatusOK, p.with("{", "", 0))
 	require.Equal(t, 1, read)
+}
+
+func TestIngest_AnOutageOfTheReaderAsksForARetry(t *testing.T) {
+	t.Parallel()
+	p := peers()["stripe"]
+	p.sender.Events = webhook.ReaderFunc(func(*webhook.Request) ([]webhook.Event, error) { return nil, dedup.NotNow(http.ErrServerClosed) })
+	setup(t, p.sender, nil).status(http.StatusServiceUnavailable, p.request("e-1"))
 }
 
 func TestIngest_EventThatDoesNotFitIntoTheOutboxIsTooLarge(t *testing.T) {

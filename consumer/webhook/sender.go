@@ -63,7 +63,8 @@ type Verifier interface {
 }
 
 // Reader extracts the events from a verified request. Events returned together with an error are still stored
-// before the request is refused. Implementations must be safe for concurrent use.
+// before the request is refused. If dedup.NotNow marks the error, the sender is asked to retry.
+// Implementations must be safe for concurrent use.
 type Reader interface {
 	Read(r *Request) ([]Event, error)
 }

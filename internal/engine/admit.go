@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/rebuild"
+	"github.com/oncebox/oncebox/internal/unavailable"
 )
 
 // admit is the door. Every claim is derived here: that of a message, of a member of a batch, of a message that is claimed in
@@ -55,6 +56,10 @@ func (c *Core) deliver(ctx context.Context, d *delivery, handle func(ctx context
 		d.unwanted = true
 		c.ignore(ctx, d, true)
 		return nil
+	case unavailable.IsOutage(refused) && !c.identity.Shadow:
+		event := d.event(EventUnavailable)
+		event.Class = dedup.ClassInfrastructure
+		return c.nack(ctx, d, event, refused)
 	case refused != nil && !c.identity.Shadow:
 		return c.refuseUnread(ctx, d, refused)
 	}

@@ -188,6 +188,10 @@ func (c *Core) askForTurn(d *delivery) error {
 	default: // it is the first of its lane
 		d.lane = due.Lane
 	}
+	if d.id.OrderingKey == feedback.KeyUnavailable {
+		d.lane = [16]byte{}
+		return dedup.NotNow(feedback.ErrKeyUnavailable)
+	}
 	return nil
 }
 

@@ -79,7 +79,7 @@ type Message struct {
 // because their answers change.
 type Reader interface {
 	// Identify reads the message's identity into id, which keeps what was read before an error or a panic. It returns
-	// [ErrUnwanted] if the message is not for this consumer. Any other error makes it a dead letter.
+	// [ErrUnwanted] if the message is not for this consumer. Any other error but an outage makes it a dead letter.
 	Identify(ctx context.Context, id *Identity) error
 	// Stamp returns the broker's timestamp, or zero if it is unknown.
 	Stamp() time.Time

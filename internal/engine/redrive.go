@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/internal/erased"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -148,7 +149,10 @@ func hasFollowed(own, former store.ConsumerState, sent headers.Copy) bool {
 
 // isUnclaimed reports whether the consumer wants a message, and has no claim for it.
 func (c *Core) isUnclaimed(ctx context.Context, d *delivery) (bool, error) {
-	if err := c.identifyWatched(ctx, d); err != nil {
+	switch err := c.identifyWatched(ctx, d); {
+	case unavailable.IsOutage(err):
+		return false, err
+	case err != nil:
 		return !errors.Is(err, ErrUnwanted), nil
 	}
 	if records := c.roles.Records; records != nil && c.leased {

@@ -69,7 +69,8 @@ func (c *Core) letterOfKept(d *delivery, lane [16]byte) store.DeadLetter {
 // A message that can't be read holds its ordering key in the same way: it waits in that lane, and becomes a dead letter when
 // it is the first there.
 
-// laneOfUnread returns the lane that such a message must hold. holds is false if there is none. It fails only if ctx ends.
+// laneOfUnread returns the lane that such a message must hold. holds is false if there is none. It fails only if ctx ends,
+// or in an outage of the decoder.
 func (c *Core) laneOfUnread(ctx context.Context, d *delivery, reason error) (lane [16]byte, holds bool, err error) {
 	if _, kept := c.keptLane(d, reason); kept || c.config.HoldsUnread == nil || d.deferral == nil || !d.deferral.config.HoldKey {
 		return lane, false, nil
@@ -81,6 +82,9 @@ func (c *Core) laneOfUnread(ctx context.Context, d *delivery, reason error) (lan
 		case unread != nil:
 			return lane, false, nil //nolint:nilerr // a message without a known ordering key holds none
 		}
+	}
+	if d.orderingKey() == feedback.KeyUnavailable {
+		return lane, false, feedback.ErrKeyUnavailable
 	}
 	if d.orderingKey() == "" || !c.config.HoldsUnread(ctx) {
 		return lane, false, nil

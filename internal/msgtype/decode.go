@@ -12,7 +12,9 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/payload"
+	"github.com/oncebox/oncebox/internal/unavailable"
 )
 
 // decode returns the value in a payload, and the tagged fields that it lacks and that have never come.
@@ -84,6 +86,9 @@ func (k *Type) decodeJSON(document []byte) (value reflect.Value, absent []*paylo
 	value = reflect.New(k.of)
 	if err = k.plan.Unmarshal(read, value); err == nil {
 		return value, read.Absent, nil
+	}
+	if unavailable.IsOutage(err) {
+		return value, nil, dedup.NotNow(fmt.Errorf("a field of %v that decodes itself has an outage", k.of))
 	}
 	if k.tolerate != nil {
 		if plain, is := k.decodePlainly(document); is {

@@ -16,6 +16,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/payload"
+	"github.com/oncebox/oncebox/internal/unavailable"
 )
 
 // Settings are those of a consumer as its program has left them. oncebox.Settings describes the fields.
@@ -193,8 +194,8 @@ func (d *Dispatcher) Open(msg *message.Message) (handler int, value reflect.Valu
 	if err == nil {
 		value, absent, err = m.take()
 	}
-	if err != nil { // middleware has changed it
-		return 0, value, dedup.Permanent(dedup.NoEffect(err))
+	if err != nil { // middleware has changed it, or its decoder has an outage
+		return 0, value, unavailable.OrPermanent(dedup.NoEffect(err))
 	}
 	for _, field := range absent {
 		if path := field.Needs(r.samePaths); path != "" && d.rules == contract.Strict {

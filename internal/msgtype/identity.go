@@ -19,6 +19,7 @@ import (
 	"github.com/oncebox/oncebox/internal/msgtype/decoded"
 	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/internal/stored/typedkey"
+	"github.com/oncebox/oncebox/internal/unavailable"
 )
 
 // typedKey is the [decoded.Keyer] of a typed consumer.
@@ -226,7 +227,7 @@ func (m *typedMessage) fingerprint() (dedup.Fingerprint, error) {
 	}
 	value, err := m.value(m.route.plan.ComparesByMethod())
 	switch {
-	case err != nil && m.settings.Commands: // its run refuses it
+	case err != nil && m.settings.Commands && !unavailable.IsOutage(err): // its run refuses it
 		return dedup.Fingerprint{}, nil
 	case err != nil:
 		return dedup.Fingerprint{}, err

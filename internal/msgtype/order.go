@@ -17,6 +17,7 @@ import (
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/msgtype/decoded"
 	"github.com/oncebox/oncebox/internal/payload"
+	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -45,7 +46,7 @@ func sentKey(msg *message.Message, settings *Settings, said *onlyOnce) string {
 }
 
 // OrderingKey returns what a message's type says about its order, or else the key that it was sent with, or else the key of
-// its intent. For what oncebox.Publish has sent, these agree.
+// its intent. For what oncebox.Publish has sent, these agree. While its decoder has an outage, the result is [feedback.KeyUnavailable].
 func (d *Dispatcher) OrderingKey(msg *message.Message) string {
 	m := d.read(msg) // its key has the error
 	switch r := m.route; {
@@ -69,7 +70,7 @@ func (d *Dispatcher) OrderingKey(msg *message.Message) string {
 func (m *typedMessage) entity() string {
 	k := m.route.Type
 	value, err := m.value(false)
-	if err != nil && m.settings.Defer.OnDead == consumer.HoldKey {
+	if err != nil && !unavailable.IsOutage(err) && m.settings.Defer.OnDead == consumer.HoldKey {
 		if key := k.orderOfPart(k.salvage(m.sent.Payload)); key != "" && key != k.orderOfPart(reflect.New(k.of)) {
 			return sendable(key)
 		}
@@ -81,6 +82,9 @@ func (m *typedMessage) entity() string {
 func (k *Type) orderBy(from func(reflect.Value) (string, error), msg *message.Message, value reflect.Value, err error) (key string) {
 	if err == nil {
 		key, err = k.inTenant(from)(value)
+	}
+	if unavailable.IsOutage(err) {
+		return feedback.KeyUnavailable
 	}
 	if err != nil { // it becomes a dead letter, or has only its sender's order
 		key = headers.OrderingKey(msg.Metadata)

@@ -75,6 +75,20 @@ func Mark(err error) error {
 	return dedup.NotNow(err)
 }
 
+// IsOutage reports whether err is marked by [dedup.NotNow], or would be by [Mark]. It is for the errors of reading a message,
+// which are otherwise final.
+func IsOutage(err error) bool {
+	return err != nil && dedup.ClassOf(Mark(err)) == dedup.ClassInfrastructure
+}
+
+// OrPermanent marks an error of reading a message: by [dedup.NotNow] if it is an outage, and else by [dedup.Permanent]. Nil stays nil.
+func OrPermanent(err error) error {
+	if IsOutage(err) {
+		return dedup.NotNow(err)
+	}
+	return dedup.Permanent(err)
+}
+
 // ConnectionFault returns the network error in err, or nil. It ignores errors of HTTP clients.
 func ConnectionFault(err error) *net.OpError {
 	fault, _ := errors.AsType[*net.OpError](err)

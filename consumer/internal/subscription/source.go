@@ -32,6 +32,9 @@ type Source[M any] struct {
 	due         []*lane[M] // lanes whose first message is to be retried now
 	waiting     int        // lanes that are due, or whose timer runs
 	guarded     bool       // a consumer makes a second delivery harmless
+	// unplaced is the first message whose ordering key is unavailable, or nil. Any later one may have the same key, so none of
+	// them has a lane yet.
+	unplaced *item[M]
 }
 
 // Hooks tell a broker what has been finished. Both are optional.
@@ -54,6 +57,8 @@ type Entry[M any] struct {
 
 	deadly  error            // see feedback.Note
 	decoded *decoded.Message // what was decoded for its key, until its first delivery
+	// readAgain is nil unless Key is [feedback.KeyUnavailable]. It sets the keys of entries.
+	readAgain func([]Entry[M])
 }
 
 // item is an unfinished message. While its lane is in a job, only that job uses One, nacks and note.
@@ -126,29 +131,41 @@ func (s *Source[M]) Put(all ...Entry[M]) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, one := range all {
-		to := s.keys[one.Key]
-		fresh := to == nil
-		if fresh {
-			to = &lane[M]{key: one.Key}
-		}
-		if fresh && one.Key != "" {
-			s.keys[one.Key] = to
-		}
 		l.count++
-		it := &item[M]{Entry: one, number: l.count, index: s.read, lane: to, prev: s.last}
+		it := &item[M]{Entry: one, number: l.count, index: s.read, prev: s.last}
 		if s.last == nil {
 			s.first = it
 		} else {
 			s.last.next = it
 		}
 		s.last, s.newest, s.open, s.read = it, one.One, s.open+1, s.read+1
-		if to.items = append(to.items, it); fresh {
-			heap.Push(&s.ready, to)
-		} else {
-			s.detach(it)
+		switch {
+		case s.unplaced != nil:
+		case it.readAgain == nil:
+			s.place(it)
+		default:
+			s.unplaced = it
+			if s.stopping.Err() == nil { // or Close may be waiting already
+				s.running.Go(func() { s.placeWhenReadable(it) })
+			}
 		}
 	}
 	l.dispatch()
+}
+
+// place appends a message to the lane of its key.
+func (s *Source[M]) place(it *item[M]) {
+	it.lane = s.keys[it.Key]
+	if it.lane != nil {
+		it.lane.items = append(it.lane.items, it)
+		s.detach(it)
+		return
+	}
+	it.lane = &lane[M]{key: it.Key, items: []*item[M]{it}}
+	if it.Key != "" {
+		s.keys[it.Key] = it.lane
+	}
+	heap.Push(&s.ready, it.lane)
 }
 
 func (s *Source[M]) detach(it *item[M]) {
@@ -167,7 +184,7 @@ func (s *Source[M]) Close() {
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for it := s.first; it != nil; it = it.next {
+	for it := s.first; it != s.unplaced; it = it.next {
 		if it.lane.timer != nil {
 			it.lane.timer.Stop()
 		}

@@ -2,6 +2,8 @@ package feedback
 
 import (
 	"context"
+	"crypto/rand"
+	"errors"
 
 	"github.com/oncebox/oncebox/internal/horizon"
 )
@@ -27,6 +29,13 @@ type Subscription struct {
 // Watch calls read with the index of each message, in any order. unread has an entry for each message: nil, or why it was
 // left out. That error is the reason for its dead letter, unless ctx has ended.
 type Watch func(ctx context.Context, all []Envelope, read func(i int)) (unread []error)
+
+// KeyUnavailable stands for an ordering key that an outage keeps from being read. The released functions for ordering keys return
+// no error. The value is random, so that no message can have it.
+var KeyUnavailable = rand.Text()
+
+// ErrKeyUnavailable is the error for that value.
+var ErrKeyUnavailable = errors.New("the ordering key can't be read, since the decoder has an outage")
 
 // Envelope is a message as its subscriber has delivered it. Nobody may change its metadata or its payload.
 type Envelope struct {

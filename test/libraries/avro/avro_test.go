@@ -113,8 +113,9 @@ func TestAvro_OnlyANewSchemaNeedsTheRegistry(t *testing.T) {
 	b := setup(t)
 	b.send(t, schema1+order1+cents7)
 	b.registryDown.Store(true)
-	b.send(t, schema1+order1+cents7, schema2+cents8+order2)
-	require.Len(t, b.Letters(), 1)
+	b.send(t, schema1+order1+cents7)
+	require.False(t, b.Deliver(message.NewMessage(watermill.NewUUID(), []byte(schema2+cents8+order2))).Acked)
+	require.Empty(t, b.Letters())
 	require.Len(t, b.billed, 1)
 
 	b.registryDown.Store(false)

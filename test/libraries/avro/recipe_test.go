@@ -2,10 +2,14 @@ package avro_test
 
 import (
 	"context"
+	"errors"
+	"net/http"
 	"sync"
 
 	"github.com/twmb/avro"
 	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/oncebox/oncebox/dedup"
 )
 
 func fromAvro[T any](registry *sr.Client, ours *avro.Schema) func([]byte) (T, error) {
@@ -19,8 +23,11 @@ func fromAvro[T any](registry *sr.Client, ours *avro.Schema) func([]byte) (T, er
 		schema, known := cached.(*avro.Schema)
 		if !known {
 			found, err := registry.SchemaByID(context.Background(), id)
-			if err != nil {
+			if answer, ok := errors.AsType[*sr.ResponseError](err); ok && answer.StatusCode == http.StatusNotFound {
 				return value, err
+			}
+			if err != nil {
+				return value, dedup.NotNow(err)
 			}
 			if schema, err = avro.Parse(found.Schema); err != nil {
 				return value, err
