@@ -49,9 +49,10 @@ func (c *Consumer) receiveBatch(ctx context.Context, from *arrival, handler mess
 			return err
 		}
 	}
-	done, alone := c.engine.HandleBatch(ctx, batch)
-	for _, in := range members[:done] {
-		in.msg.Ack()
+	outcomes, alone := c.engine.HandleBatch(ctx, batch)
+	done := 0
+	for ; done < len(members) && outcomes[done].Acks(); done++ {
+		members[done].msg.Ack()
 	}
 	switch {
 	case done < len(members) && bell.Closed(members[done].msg.Acked()): // by its handler: nothing of it is committed

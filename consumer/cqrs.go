@@ -41,7 +41,7 @@ func (h typedHandlers) HandleEvent(params cqrs.EventProcessorOnHandleParams) err
 func (h typedHandlers) HandleGroupEvent(params cqrs.EventGroupProcessorOnHandleParams) error {
 	c, msg := h.of, params.Message
 	if !c.observes() && c.served.other(msg, params.Handler) {
-		return c.shared.Refuse(msg.Context(), &c.newIncoming(msg, dispatch{}).Message, dedup.ClassInfrastructure, secondHandlerError{params.GroupName})
+		return c.shared.Refuse(msg.Context(), &c.newIncoming(msg, dispatch{}).Message, dedup.ClassInfrastructure, secondHandlerError{params.GroupName}).Err()
 	}
 	err := h.handle(c.places.Late(), dispatch{engine.GroupHook, params.EventName}, msg, func(ctx context.Context) error {
 		return params.Handler.Handle(ctx, params.Event)

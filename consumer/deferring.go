@@ -322,26 +322,26 @@ var errHoldsForOne = errors.New("the consumer before it in this handler defers w
 // leaveToDeferral reports whether c must leave a message to another consumer of its handler, which defers. outcome is then
 // its result. c can't come first: the other may be inside it, and c would commit its claim although the message has not
 // run. If it comes after, it gets a deferred message with its retry, and has had a redriven one.
-func (c *core) leaveToDeferral(msg *message.Message) (left bool, outcome error) {
+func (c *core) leaveToDeferral(msg *message.Message) (outcome engine.Outcome, left bool) {
 	ctx := msg.Context()
 	switch said := arrivalOfCopy(ctx, msg); {
 	case said == nil || said.deferral == nil:
 	case c.observes(): // it refuses nothing, but would run again with the retry
-		return said.PutAside.Load(), nil
+		return engine.DeferredByOther(), said.PutAside.Load()
 	case said.deferral.of == c:
 		said.reached.Store(true)
 	case !said.reached.Load():
-		return true, c.shared.NackUnseen(ctx, &said.Arrival, errOtherDeferral)
+		return c.shared.NackUnseen(ctx, &said.Arrival, errOtherDeferral), true
 	case ctx.Value(witnessKey{}) != nil: // c is inside the handler of the other
 	case said.Due != nil && said.Due.Redriven:
-		return true, nil
+		return engine.RedrivenForOther(), true
 	case said.deferral.config.OnDead == HoldKey && !bell.Closed(said.of.Acked()):
-		return true, c.shared.NackUnseen(ctx, &said.Arrival, errHoldsForOne)
+		return c.shared.NackUnseen(ctx, &said.Arrival, errHoldsForOne), true
 	case said.PutAside.Load():
-		return true, nil
+		return engine.DeferredByOther(), true
 	case bell.Closed(said.of.Acked()): // it won't be redelivered, so c has to handle it or keep it as a dead letter
 	default:
 		return c.shared.KeepOrder(ctx, &said.Arrival, func() bool { return c.config.Wants == nil || c.config.Wants(msg) })
 	}
-	return false, nil
+	return engine.Outcome{}, false
 }

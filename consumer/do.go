@@ -35,10 +35,10 @@ func WithSent(ctx context.Context, at time.Time) context.Context {
 //
 // Use [WithSent], or fn runs again if its claim was swept or lost.
 func (c *Consumer) Do(ctx context.Context, key dedup.Key, fn func(ctx context.Context) error) (dedup.Verdict, error) {
-	result, err := c.engine.Handle(ctx, callOf(ctx, Request{Key: key}, func(ctx context.Context, _ store.Tracking) (store.Answer, error) {
+	result, outcome := c.engine.Handle(ctx, callOf(ctx, Request{Key: key}, func(ctx context.Context, _ store.Tracking) (store.Answer, error) {
 		return store.Answer{}, fn(ctx)
 	}))
-	return result.Verdict, err
+	return result.Verdict, outcome.Err()
 }
 
 // callOf describes a call to the engine.
@@ -128,8 +128,8 @@ type Reply struct {
 //
 // Use [WithSent], or fn runs again if its record was swept or lost.
 func (l *Leased) Do(ctx context.Context, request Request, fn func(ctx context.Context) (store.Answer, error)) (Reply, error) {
-	result, err := l.engine.Handle(ctx, callOf(ctx, request, answering(fn)))
-	return Reply(result), err
+	result, outcome := l.engine.Handle(ctx, callOf(ctx, request, answering(fn)))
+	return Reply(result), outcome.Err()
 }
 
 // Lookup returns the stored result for key without running anything. It returns [ErrUnknownKey] if the key

@@ -40,8 +40,9 @@ func (c *core) checkWiring(msg *message.Message, from *arrival, takesBatches boo
 	if err := c.refuseForeignBatch(msg, from, takesBatches); err != nil {
 		return true, fmt.Errorf("consumer %s: %w", c.config.Name, err)
 	}
-	if left, err := c.leaveToDeferral(msg); left {
-		return true, err
+	left, ended := c.leaveToDeferral(msg)
+	if ended {
+		return true, left.Err()
 	}
 	err := c.refuseDoubleWrap(msg)
 	return err != nil, err
@@ -84,7 +85,7 @@ func (c *core) refuseSeveralHandlers(msg *message.Message, at *routercheck.Place
 	if err == nil {
 		class, err = dedup.ClassInfrastructure, fmt.Errorf("is %s: %w", several, ErrSeveralHandlers)
 	}
-	return true, c.shared.RefuseOrBury(ctx, &c.newIncoming(msg, dispatch{}).Message, class, err)
+	return true, c.shared.RefuseOrBury(ctx, &c.newIncoming(msg, dispatch{}).Message, class, err).Err()
 }
 
 // Errors of the checks before COMMIT. Each means that the handler or the middleware order is wrong, and

@@ -84,14 +84,15 @@ func inputOf(ctx context.Context, of *engine.Message, run engine.Run) engine.Inp
 }
 
 // deliver hands the message to the engine. A nil error acks it.
-func (in *incoming) deliver(handle func(context.Context, engine.Input) (engine.Result, error), run engine.Run) error {
+func (in *incoming) deliver(handle func(context.Context, engine.Input) (engine.Result, engine.Outcome), run engine.Run) error {
 	ctx, through := despiteEarlyAck(in.msg), false
 	defer func() {
 		if !through { // an outer retry or poison queue must not see the handler's partial changes
 			in.reset()
 		}
 	}()
-	_, err := handle(ctx, inputOf(ctx, &in.Message, run))
+	_, outcome := handle(ctx, inputOf(ctx, &in.Message, run))
+	err := outcome.Err()
 	if err != nil {
 		in.of.watchForPoisonQueue(ctx, in.msg, err)
 	}

@@ -74,7 +74,7 @@ func (c *Consumer) receive(msg *message.Message, at *routercheck.Place, told dis
 		return c.receiveOne(c.newIncoming(msg, told), handler)
 	}
 	c.receiveBatch(ctx, from, handler, all)
-	return nil, nil
+	return nil, nil // for the empty message that stands for the batch
 }
 
 // receiveOne hands a single message to the engine. A nil error acks it.

@@ -148,12 +148,13 @@ var ofClaim = regexp.MustCompile(`^(consumer .+?: claim [0-9a-f-]{36}: )+`)
 
 // do claims the time, and runs the function if it is free.
 func (r *run) do(ctx context.Context) error {
-	reply, err := r.runs.Handle(restore.WithOrigin(ctx, r.at), engine.Input{ // a run from before a restore waits for an operator
+	reply, outcome := r.runs.Handle(restore.WithOrigin(ctx, r.at), engine.Input{ // a run from before a restore waits for an operator
 		Key: jobrun.Key(r.at), Sent: engine.SentOf(ctx), Unwritten: r.failure, Guarded: r.config.Transactional,
 		Run: func(ctx context.Context, _ store.Tracking) (store.Answer, error) {
 			return store.Answer{}, r.handle(ctx)
 		},
 	})
+	err := outcome.Err()
 	ended := reply.Recorded || errors.Is(err, consumer.ErrUnresolved)
 	switch {
 	case r.since.IsZero() && (!ended || reply.Verdict == dedup.FailedBefore):

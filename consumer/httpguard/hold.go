@@ -23,11 +23,11 @@ const (
 // BusyHold or until the client disconnects, because many clients treat a 409 as final.
 func (g *Guard) do(client context.Context, request intent, work engine.Run) (consumer.Reply, error) {
 	if g.transact != nil { // only the store knows whether such a key is in progress
-		result, err := g.transact.Handle(client, engine.Request{
+		result, outcome := g.transact.Handle(client, engine.Request{
 			Input:        engine.Input{Run: work, Key: request.Key, Fingerprint: request.Fingerprint, Sent: engine.SentOf(client)},
 			BeforeCommit: endpoint.FaultOf(client),
 		})
-		return consumer.Reply(result), err
+		return consumer.Reply(result), outcome.Err()
 	}
 	try := func() (consumer.Reply, error) {
 		ctx, cancel := untilBegun(client)

@@ -33,13 +33,13 @@ var (
 	errForeignRedrive = errors.New("the message is redriven for another consumer")
 )
 
-// deliver takes a call or a single message through the door, and calls handle unless it has its outcome by then. A nil error acks
-// a message. handle gets the error of a message's key only in observe mode, which runs every message.
-func (c *Core) deliver(ctx context.Context, d *delivery, handle func(ctx context.Context, invalid error) error) error {
+// deliver takes a call or a single message through the door, and calls handle unless it has its outcome by then.
+// handle gets the error of a message's key only in observe mode, which runs every message.
+func (c *Core) deliver(ctx context.Context, d *delivery, handle func(ctx context.Context, invalid error) Outcome) Outcome {
 	if d.isCall() {
 		if err := c.admit(ctx, d); err != nil {
 			d.invalid = true
-			return fmt.Errorf("consumer %s: %w", c.config.Name, err)
+			return nacked(fmt.Errorf("consumer %s: %w", c.config.Name, err))
 		}
 		return handle(c.traceCall(rebuild.With(ctx, nil), d), nil)
 	}
@@ -54,12 +54,9 @@ func (c *Core) deliver(ctx context.Context, d *delivery, handle func(ctx context
 		return c.interrupted(ctx, d, refused)
 	case errors.Is(refused, ErrUnwanted):
 		d.unwanted = true
-		c.ignore(ctx, d, true)
-		return nil
+		return c.ignore(ctx, d, true)
 	case unavailable.IsOutage(refused) && !c.identity.Shadow:
-		event := d.event(EventUnavailable)
-		event.Class = dedup.ClassInfrastructure
-		return c.nack(ctx, d, event, refused)
+		return c.retryAfterOutage(ctx, d, refused)
 	case refused != nil && !c.identity.Shadow:
 		return c.refuseUnread(ctx, d, refused)
 	}
@@ -126,15 +123,9 @@ func (c *Core) arrive(ctx context.Context, d *delivery) context.Context {
 
 // ignore ends the delivery of an unwanted message. next means that no earlier message waits, so that its age is the
 // consumer's progress.
-func (c *Core) ignore(ctx context.Context, d *delivery, next bool) {
+func (c *Core) ignore(ctx context.Context, d *delivery, next bool) Outcome {
 	if next {
 		c.report(ctx, d)
 	}
-	c.tell(ctx, d, d.event(EventIgnored))
+	return c.ack(ctx, d, ackUnwanted, d.event(EventIgnored))
 }
-
-// errPaused is a cancellation, which counts no attempt.
-var errPaused = fmt.Errorf("the consumer is paused: %w", errors.Join(ErrBusy, context.Canceled))
-
-// turnsBack reports whether a message has waited for its claim until its consumer was paused. All others wait with their subscriber.
-func (c *Core) turnsBack(d *delivery) bool { return !d.isCall() && c.service.Gate.StopsHandlers() }

@@ -42,9 +42,9 @@ type Member struct {
 	Context context.Context //nolint:containedctx // one call has a context for each message
 }
 
-// HandleBatch returns how many leading messages have an outcome, and are to be acked. The others are to be redelivered. alone
+// HandleBatch returns the outcome of each message. Those that ack come first, and the others are to be redelivered. alone
 // is the index of the message that has stopped the batch, or -1. It must come again by itself, which counts as an attempt.
-func (c *Transactional) HandleBatch(ctx context.Context, in Batch) (done, alone int) {
+func (c *Transactional) HandleBatch(ctx context.Context, in Batch) (outcomes []Outcome, alone int) {
 	b := &batch{all: make([]*delivery, 0, len(in.Inputs)), ending: in.Ending}
 	if in.RunAll != nil {
 		b.handleAll = func(ctx context.Context, tx store.Batch, fresh []*delivery) error {
@@ -53,19 +53,22 @@ func (c *Transactional) HandleBatch(ctx context.Context, in Batch) (done, alone 
 		}
 	}
 	unwanted := c.admitBatch(ctx, b, in.Inputs)
-	done = len(b.all) + len(unwanted)
-	unwanted = c.ignoreUpTo(ctx, unwanted, 0)
+	later := c.ignoreUpTo(ctx, unwanted, 0)
 	through := c.handleBatch(ctx, b)
-	for _, one := range c.ignoreUpTo(ctx, unwanted, through) {
+	for _, one := range c.ignoreUpTo(ctx, later, through) {
 		one.endForRedelivery()
 	}
-	if through < len(b.all) {
-		done = b.all[through].index
+	outcomes = make([]Outcome, len(in.Inputs))
+	for _, d := range b.all {
+		outcomes[d.index] = d.outcome
+	}
+	for _, d := range unwanted {
+		outcomes[d.index] = d.outcome
 	}
 	if b.suspect == nil {
-		return done, -1
+		return outcomes, -1
 	}
-	return done, b.suspect.index
+	return outcomes, b.suspect.index
 }
 
 // membersOf gives each new delivery its own context. ctx is in the trace of the first, and has the age of the oldest.
@@ -94,7 +97,7 @@ type unwantedDelivery struct {
 // the rest again even if they are acked, so they would be counted twice.
 func (c *Transactional) ignoreUpTo(ctx context.Context, all []unwantedDelivery, done int) []unwantedDelivery {
 	for ; len(all) > 0 && all[0].behind <= done; all = all[1:] {
-		c.ignore(ctx, all[0].delivery, done == 0)
+		all[0].outcome = c.ignore(ctx, all[0].delivery, done == 0)
 	}
 	return all
 }
@@ -121,35 +124,22 @@ func (c *Transactional) handleBatch(ctx context.Context, b *batch) (done int) {
 			d.endForRedelivery()
 		}
 	}()
-	switch {
-	case len(b.all) == 0, bell.Closed(b.ending), ctx.Err() != nil:
-		return 0
-	case c.pause.pending(): // one is enough to find out when the database is back
-		c.sharing.size.failed(1)
+	if len(b.all) == 0 || bell.Closed(b.ending) || ctx.Err() != nil {
 		return 0
 	}
 	c.report(ctx, b.all[0])
-	for _, d := range b.all {
-		if observed, err := c.wasObserved(ctx, d); observed || err != nil { // it is ended when it comes alone
-			b.suspect = d
-			c.sharing.size.failed(1)
-			return 0
-		}
-	}
 	defer c.recordRunEnd(ctx, b.all...)
-	through, err := c.attempt(ctx, b)
-	for errors.Is(err, errUnmarked) {
-		if !c.watchBatch(ctx, b) {
-			return 0
+	through, held, err := c.attemptBatch(ctx, b)
+	for held != nil && held.batch != nil {
+		done, ended := held.batch(c, ctx, b)
+		if ended {
+			return done
 		}
-		through, err = c.attempt(ctx, b)
-	}
-	if errors.Is(err, store.ErrUnknownOutcome) { // the claims show whether it committed
-		through, err = c.attempt(ctx, b)
+		through, held, err = c.attemptBatch(ctx, b)
 	}
 	switch {
-	case errors.Is(err, errBehind):
-		return c.deferAndGoOn(ctx, b)
+	case held != nil:
+		return 0
 	case err != nil:
 		c.failedBatch(ctx, b, err)
 		return 0
@@ -164,13 +154,18 @@ func (c *Transactional) handleBatch(ctx context.Context, b *batch) (done int) {
 	}
 	c.sharing.saved.Add(int64(through))
 	for _, d := range b.all[:through] {
-		if d.verdict == dedup.Replay {
-			c.tell(ctx, d, d.replayed())
-		} else {
-			c.tell(ctx, d, d.event(EventClaimed))
-		}
+		d.outcome = c.ackDone(ctx, d)
 	}
 	return through
+}
+
+// attemptBatch makes a second attempt if the answer to COMMIT is lost. The claims then show whether the first has committed.
+func (c *Transactional) attemptBatch(ctx context.Context, b *batch) (done int, held *stage, err error) {
+	done, held, err = c.attempt(ctx, b)
+	if errors.Is(err, store.ErrUnknownOutcome) {
+		return c.attempt(ctx, b)
+	}
+	return done, held, err
 }
 
 // limitSharing returns how many of b.all[:through] may share the transaction, judging before any handler has run.
@@ -235,7 +230,7 @@ func (c *Transactional) failedBatch(ctx context.Context, b *batch, err error) {
 		c.ExplainSingles(ctx, cause.Why, cause.Advice)
 		return
 	}
-	if ctx.Err() != nil || errors.Is(err, errNotShared) || errors.Is(err, errPaused) { // none is a message's fault
+	if ctx.Err() != nil || errors.Is(err, errNotShared) { // neither is a message's fault
 		return
 	}
 	if fault, ok := errors.AsType[*store.ClaimError](err); ok {
@@ -353,9 +348,6 @@ func (a *atOnce) worked(size int) {
 // Some messages of a batch may be behind deferred ones of their keys. The batch then gives its claims back, stores those
 // messages together, and starts again with the others.
 
-// errBehind ends the attempt of such a batch before any handler has run.
-var errBehind = errors.New("messages of the batch are behind deferred ones")
-
 // split sorts the leading deliveries into those to defer and the others. It stops at one that must come alone: a later
 // message of its key would pass it.
 func split(all []*delivery) (behind, others []*delivery) {
@@ -378,15 +370,15 @@ func split(all []*delivery) (behind, others []*delivery) {
 	return behind, others
 }
 
-// deferAndGoOn is handleBatch after errBehind. A message that is stored but not acked is redelivered, which changes nothing.
-func (c *Transactional) deferAndGoOn(ctx context.Context, b *batch) (done int) {
+// deferAndGoOn ends such a batch. A message that is stored but not acked is redelivered, which changes nothing.
+func (c *Transactional) deferAndGoOn(ctx context.Context, b *batch) (done int, ended bool) {
 	behind, others := split(b.all)
 	if len(behind) == 0 { // the limit was reached meanwhile
-		return 0
+		return 0, true
 	}
 	if c.putAllAside(ctx, behind) != nil { // it is reported when the message comes alone
 		b.suspect = behind[0]
-		return 0
+		return 0, true
 	}
 	for _, d := range others {
 		d.number = 0
@@ -404,10 +396,10 @@ func (c *Transactional) deferAndGoOn(ctx context.Context, b *batch) (done int) {
 	for _, d := range b.all[:done] {
 		if len(behind) > 0 && d == behind[0] {
 			behind = behind[1:]
-			c.tell(ctx, d, d.event(EventDeferred))
+			d.outcome = c.ack(ctx, d, ackDeferred, d.event(EventDeferred))
 		}
 	}
-	return done
+	return done, true
 }
 
 // putAllAside stores messages of a batch at the ends of their lanes.

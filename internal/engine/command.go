@@ -44,7 +44,7 @@ func (e *RefusalError) run(ctx context.Context, _ store.Tracking) (store.Answer,
 
 // answerRefusal ends an intent that has failed permanently, and whose calls all have a known outcome. If one has moved money, the
 // saga must not take the command for refused, so it becomes a dead letter. write is a reconciler's, or nil.
-func (l *Leased) answerRefusal(ctx context.Context, e *leasedDelivery, o *owned, event Event, refusal *RefusalError, write func(context.Context) error) error {
+func (l *Leased) answerRefusal(ctx context.Context, e *leasedDelivery, o *owned, event Event, refusal *RefusalError, write func(context.Context) error) Outcome {
 	made, err := l.callsToEnd(ctx, o)
 	if err == nil {
 		failure := withEffects(refusal.Err, made)
@@ -59,8 +59,7 @@ func (l *Leased) answerRefusal(ctx context.Context, e *leasedDelivery, o *owned,
 		return l.unavailable(ctx, e, l.classOf(err), errors.Join(err, released))
 	}
 	failpoint.Hit(failpoint.Settled)
-	l.tell(ctx, e.delivery, e.event(EventClaimed))
-	return nil
+	return l.ack(ctx, e.delivery, ackRefused, e.event(EventClaimed))
 }
 
 // Reconciled answers a message for which a reconciler has found a result, or else a permanent failure, in the transaction of ctx.
@@ -138,11 +137,11 @@ func (c *Transactional) Undo(ctx context.Context, key dedup.Key) (Undoing, error
 // ForestallAlone is [Transactional.Forestall] in a transaction of its own, for a compensation that has none.
 func (c *Transactional) ForestallAlone(ctx context.Context, key dedup.Key) error {
 	own := dedup.Key{Scope: key.Scope, ID: dedup.JoinParts(key.ID, "forestalled")}
-	_, err := c.Handle(ctx, Input{Key: own, Run: func(ctx context.Context, _ store.Tracking) (store.Answer, error) {
+	_, outcome := c.Handle(ctx, Input{Key: own, Run: func(ctx context.Context, _ store.Tracking) (store.Answer, error) {
 		_, err := c.Forestall(ctx, key)
 		return store.Answer{}, err
 	}})
-	return waitIfBusy(err)
+	return waitIfBusy(outcome.Err())
 }
 
 // Undo is [Leased.Forestall] for the handler of a compensation, which should return its error.

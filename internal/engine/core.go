@@ -102,7 +102,8 @@ type Core struct {
 	// noTransactions is set from the start if the store says so, and behind a user's wrapper from the first refusal.
 	noTransactions atomic.Bool
 
-	pause   *pause
+	stages  []stage
+	breaker *breaker
 	outage  outage
 	horizon atomic.Pointer[reading]
 
@@ -126,7 +127,8 @@ func newCore(st store.Inbox, config Config) *Core {
 		store:    st,
 		config:   config,
 		identity: store.Consumer{Name: config.Name, Retention: config.Retention, Shadow: config.Mode == dedup.Observe},
-		pause:    newPause(),
+		stages:   allStages(),
+		breaker:  newBreaker(),
 		reports:  newReports(config),
 
 		markedRuns:      semaphore.NewWeighted(allSeats),

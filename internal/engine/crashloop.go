@@ -104,9 +104,6 @@ func (c *Core) mayHaveKilled(message *Message) bool {
 // mostDeaths is how many make a dead letter. A message is alone from its third.
 func (c *Core) mostDeaths() int { return max(c.config.MaxAttempts, 3) }
 
-// errUnmarked rolls back claims that are new and must be marked first. The runs of duplicates are thus not marked.
-var errUnmarked = errors.New("a redelivered message is marked before it runs")
-
 func needsMark(d *delivery) bool { return d.doubted && d.isNew && d.verdict == dedup.Proceed }
 
 // recordRunStart marks the runs of deliveries, and returns how often a process has died in each. A store that is not set up for that finds none.
@@ -202,40 +199,40 @@ func (l *leftovers) take() []dedup.ClaimID {
 	return claims
 }
 
-// watchForDeath marks the run of a single message. If ended is set, it must not run, and outcome is its result.
-func (c *Transactional) watchForDeath(ctx context.Context, d *delivery, busy *busyWait) (ended bool, outcome error) {
+// watchForDeath marks the run of a single message. It ends the delivery of one that must not run.
+func (c *Transactional) watchForDeath(ctx context.Context, d *delivery) (_ Outcome, ended bool) {
 	found, err := c.recordRunStart(ctx, false, d)
 	if err != nil {
-		return true, c.ackOrNack(ctx, d, dedup.ClassInfrastructure, err)
+		return c.endFailed(ctx, d, dedup.ClassInfrastructure, err), true
 	}
 	deaths := found[0] + 1 // the first was not marked
 	switch {
 	case deaths == 1:
-		return false, nil
+		return Outcome{}, false
 	case deaths >= c.mostDeaths():
 		d.marked = true
 		event := d.event(EventFailed)
 		event.Class = dedup.ClassExhausted
-		return true, c.recordFailure(ctx, d, event, fmt.Errorf("the process has died %d times while this message ran: look for a lack of memory, or a panic in another goroutine", deaths))
+		return c.recordFailure(ctx, d, event, fmt.Errorf("the process has died %d times while this message ran: look for a lack of memory, or a panic in another goroutine", deaths)), true
 	}
 	c.logSuspect(ctx, d)
 	for !c.tryLockSuspect(d) {
-		if !c.awaitClaim(ctx, d, busy) {
-			return true, c.nack(ctx, d, d.event(EventBusy), ErrBusy)
+		if !c.awaitClaim(ctx, d, &d.busy) {
+			return c.retryLater(ctx, d, d.event(EventBusy), ErrBusy), true
 		}
 	}
 	if err := c.markSuspect(ctx, d, deaths); err != nil {
-		return true, c.ackOrNack(ctx, d, dedup.ClassInfrastructure, err)
+		return c.endFailed(ctx, d, dedup.ClassInfrastructure, err), true
 	}
-	return false, nil
+	return Outcome{}, false
 }
 
 func (c *Core) logSuspect(ctx context.Context, d *delivery) {
 	c.LogFault(ctx, slog.LevelWarn, "a process has died while a message ran: such messages run one at a time", "claim", d.claim.ID.String())
 }
 
-// watchBatch marks the runs of a batch, and reports whether it may run. A suspect comes alone.
-func (c *Transactional) watchBatch(ctx context.Context, b *batch) bool {
+// watchBatch marks the runs of a batch, or ends it if it has a suspect, which comes alone.
+func (c *Transactional) watchBatch(ctx context.Context, b *batch) (done int, ended bool) {
 	var fresh []*delivery
 	for _, d := range b.all {
 		if needsMark(d) {
@@ -250,9 +247,9 @@ func (c *Transactional) watchBatch(ctx context.Context, b *batch) bool {
 	}
 	if err != nil || b.suspect != nil {
 		c.sharing.size.failed(len(b.all))
-		return false
+		return 0, true
 	}
-	return true
+	return 0, false
 }
 
 // awaitsSuspectLock reports whether the recovery of a record has to wait for another suspect. After one death, which is rarely a
@@ -370,7 +367,7 @@ func (c *Core) readingOf(purpose string, message feedback.Envelope) *delivery {
 // outage it marks nothing: the claims that follow deal with that.
 func (c *Core) markReadings(ctx context.Context, purpose string, all []feedback.Envelope) (deaths []int, end func()) {
 	deaths = make([]int, len(all))
-	if len(all) == 0 || !c.watches() || c.pause.pending() {
+	if len(all) == 0 || !c.watches() || c.breaker.pending() {
 		return deaths, func() {}
 	}
 	var readings []*delivery

@@ -107,16 +107,16 @@ func (c *Core) noteRetrier(ctx context.Context, err error) {
 
 // KeepOrder is for a consumer that follows a deferring one in the same handler. The first consumer may have let the message
 // through without asking for its turn, as it does with its own duplicates. For c the message may be new, so it is deferred
-// behind the others of its key. If deferred is true, outcome is the result of the delivery. wanted says whether c wants it.
-func (c *Core) KeepOrder(ctx context.Context, arrival *Arrival, wanted func() bool) (deferred bool, outcome error) {
+// behind the others of its key. Unless ended is true, c handles the message. wanted says whether c wants it.
+func (c *Core) KeepOrder(ctx context.Context, arrival *Arrival, wanted func() bool) (_ Outcome, ended bool) {
 	first := arrival.first.Swap(nil)
 	switch {
 	case first == nil:
-		return false, nil
+		return Outcome{}, false
 	case first.unwanted && (first.orderingKey() == "" || !wanted()):
-		return false, nil
+		return Outcome{}, false
 	case !first.unwanted && (first.lane == [16]byte{} && !first.invalid || first.verdict == dedup.Proceed):
-		return false, nil
+		return Outcome{}, false
 	}
 	of := first.deferral.of
 	if first.lane == ([16]byte{}) {
@@ -129,15 +129,15 @@ func (c *Core) KeepOrder(ctx context.Context, arrival *Arrival, wanted func() bo
 		message.ClaimID = message.ID // with a claim, it counts against the limit
 	}
 	if err := of.putAside(ctx, first, message, 0); err != nil {
-		return true, c.NackUnseen(ctx, arrival, err)
+		return c.NackUnseen(ctx, arrival, err), true
 	}
-	return true, nil
+	return DeferredByOther(), true
 }
 
-// NackUnseen returns the error for a message that c does not look at. No attempt is counted, and no event is reported.
-func (c *Core) NackUnseen(ctx context.Context, arrival *Arrival, err error) error {
+// NackUnseen nacks a message that c does not look at. No attempt is counted, and no event is reported.
+func (c *Core) NackUnseen(ctx context.Context, arrival *Arrival, err error) Outcome {
 	delayRedelivery(ctx, arrival, pace{first: c.config.NackDelay})
-	return fmt.Errorf("consumer %s: %w", c.config.Name, dedup.NotNow(err))
+	return nacked(fmt.Errorf("consumer %s: %w", c.config.Name, dedup.NotNow(err)))
 }
 
 // due returns the deferred message that the delivery retries, or nil.
@@ -229,7 +229,7 @@ func digest(parts ...string) [16]byte {
 var errNoTurns = dedup.NotNow(errors.New("the store's transactions lack the role store.Turns, which Defer and Version need: a wrapper must pass its method Turn on"))
 
 // takeTurns applies the store's answers to the new deliveries. A stale one commits its claim like a duplicate would.
-// One that is behind is busy; see errBehind.
+// One that is behind is busy.
 func takeTurns(all []*delivery, tx store.Batch) error {
 	for _, d := range all {
 		if !d.isNew || d.verdict != dedup.Proceed || d.claim.Lane == ([16]byte{}) && d.claim.Entity == ([16]byte{}) {
@@ -254,14 +254,6 @@ func (d *delivery) takeTurn(turn store.Turn) {
 	case turn.Behind:
 		d.verdict, d.turn = dedup.Busy, turn
 	}
-}
-
-// replayed returns the event of a delivery whose verdict is Replay.
-func (d *delivery) replayed() Event {
-	if d.turn.Stale {
-		return d.event(EventStale)
-	}
-	return d.event(EventDuplicate)
 }
 
 // deferred returns a delivery's message as it is stored.
@@ -317,19 +309,16 @@ func (c *Core) putAside(ctx context.Context, d *delivery, message store.Deferred
 
 // deferBehind ends a delivery that is behind deferred messages of its key. stamp is zero if its claim is known not to
 // have been swept; from now on the sweeper keeps it.
-func (c *Core) deferBehind(ctx context.Context, d *delivery, stamp time.Time) error {
+func (c *Core) deferBehind(ctx context.Context, d *delivery, stamp time.Time) Outcome {
 	message := c.deferred(d)
 	message.Stamp = stamp
 	switch err := c.putAside(ctx, d, message, 0); {
 	case errors.Is(err, errDeferLimit):
-		return c.nack(ctx, d, d.event(EventBusy), fmt.Errorf("%w: earlier messages of its key are deferred, and %w", ErrBusy, err))
+		return c.retryLater(ctx, d, d.event(EventBusy), fmt.Errorf("%w: earlier messages of its key are deferred, and %w", ErrBusy, err))
 	case err != nil:
-		event := d.event(EventUnavailable)
-		event.Class = dedup.ClassInfrastructure
-		return c.nack(ctx, d, event, err)
+		return c.retryAfterOutage(ctx, d, err)
 	}
-	c.tell(ctx, d, d.event(EventDeferred))
-	return nil
+	return c.ack(ctx, d, ackDeferred, d.event(EventDeferred))
 }
 
 // deferFailed stores a message whose run has failed, and reports whether it has. It never does for a claim in flight, a

@@ -68,12 +68,18 @@ type delivery struct {
 	// muted says whether another consumer of its lineage has sent its events. It is nil unless a run has assumed the opposite.
 	muted *bool
 
+	// busy paces its waiting for another delivery.
+	busy busyWait
+	// outcome is set for the member of a batch that is to be acked.
+	outcome Outcome
+
 	watching
 	journal
 }
 
 func (c *Core) newDelivery(in Input) *delivery {
 	d := &delivery{run: in.Run, message: in.Message, publishes: in.Publishes, horizon: in.Horizon, claim: c.blankClaim(), journal: journal{began: time.Now()}}
+	d.busy.hold = c.config.BusyHold
 	d.id.Key, d.id.Fingerprint, d.stamp = in.Key, in.Fingerprint, in.Sent
 	if message := in.Message; message != nil {
 		if d.origin, d.to = message.Arrival, message.Recipient; !message.Copied {

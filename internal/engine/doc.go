@@ -1,7 +1,7 @@
 // Package engine makes each intent take effect once. It works on the interfaces of package store, and imports nothing of
 // Watermill, a broker's client or HTTP.
 //
-// An entrance describes a message or a call in an [Input], and gets its outcome. For a message, a nil error means ack.
+// An entrance describes a message or a call in an [Input], and gets its [Outcome].
 //
 //	middleware, service, Lambda ─┐                      ┌─ [Transactional] one message or a batch   ─┐
 //	Do, Perform, jobs, sagas ────┼─► Input ─► admit ─► ─┼─ [Leased]        an effect outside         ├─► store
@@ -16,13 +16,9 @@
 //  2. transactional.go has attempt. It begins a transaction and takes the claim in it, runs the handler in the same
 //     transaction, and commits. So the writes never commit without the claim, and a second run finds that claim.
 //  3. verdict.go has decide, which judges a claim that exists already: a duplicate, busy, or a reused key.
-//  4. failure.go has ackOrNack, which counts a failure or finds that it is not the message's fault.
+//  4. failure.go has endFailed, which counts a failure or finds that it is not the message's fault.
 //
-// A message is acked where deliver in admit.go or handle in transactional.go returns nil. That is the case only if
-//
-//   - its transaction has committed, with its writes or with the refusal of a command, or its claim was completed before
-//   - it is stored as a dead letter or as a deferred message, or an operator has dropped or erased its dead letter
-//   - it is for another consumer, or a later version of its entity was applied
+// outcome.go lists every reason for an ack, of all three state machines. stages.go lists what can hold a message back.
 //
 // The engine relies on two things outside it. A store commits a claim and the writes atomically; package store/storetest checks
 // that. And [Input].Run returns nil only if the handler has succeeded; consumer/guard.go checks that for Watermill's middleware.
@@ -50,7 +46,7 @@
 //	command.go    a saga's command that is refused, and what must wait for another message
 //	isolation.go  the isolation level of a handler
 //	observe.go    verdicts that are reported, and not enforced
-//	retry.go      pauses and delays
+//	retry.go      delays, and the breaker for an outage of the store
 //	roles.go      what a store can do
 //	core.go       the configuration, and how other packages reach the engine of a consumer
 //

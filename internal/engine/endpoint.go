@@ -94,30 +94,30 @@ func (x *exchange) hasKey() bool { return !x.keyless }
 // Handle takes a request to its outcome. The context of Run has the transaction. The end of ctx ends the waiting, and not Run.
 // An error of Run rolls back; if it is permanent, its answer is recorded all the same. The verdict is Proceed only if the
 // answer of the last call of Run may be sent.
-func (n *Endpoint) Handle(ctx context.Context, in Request) (Result, error) {
+func (n *Endpoint) Handle(ctx context.Context, in Request) (Result, Outcome) {
 	x := &exchange{leasedDelivery: n.newLeasedDelivery(in.Input), beforeCommit: in.BeforeCommit}
 	if in.Key == (dedup.Key{}) {
 		x.keyless, x.claim.ID, x.stamp = true, x.holder, time.Time{}
 	}
-	err := n.deliver(ctx, x.delivery, func(ctx context.Context, _ error) error {
+	outcome := n.deliver(ctx, x.delivery, func(ctx context.Context, _ error) Outcome {
 		returned := false
 		defer func() {
 			if n.wakeDuplicates(x); !returned { // panicking
 				n.tell(ctx, x.delivery, x.event(EventFailed))
 			}
 		}()
-		err := n.serve(ctx, x)
+		served := n.serve(ctx, x)
 		returned = true
-		return err
+		return served
 	})
 	if x.verdict == dedup.Proceed && !x.stands {
 		x.verdict = ""
 	}
-	return x.result(), err
+	return x.result(), outcome
 }
 
 // serve takes a request to its outcome.
-func (n *Endpoint) serve(ctx context.Context, x *exchange) error {
+func (n *Endpoint) serve(ctx context.Context, x *exchange) Outcome {
 	n.report(ctx, x.delivery)
 	n.readRestores(ctx)
 	n.sized.Do(func() { n.warnOfNoLimit(ctx) })
@@ -131,7 +131,7 @@ func (n *Endpoint) serve(ctx context.Context, x *exchange) error {
 			return n.conclude(ctx, x, err)
 		case errors.Is(err, errRefused):
 		case errors.Is(err, store.ErrFlooded):
-			return n.nack(ctx, x.delivery, x.event(EventFlooded), dedup.RetryAfter(err, time.Minute))
+			return n.retryLater(ctx, x.delivery, x.event(EventFlooded), dedup.RetryAfter(err, time.Minute))
 		case errors.Is(err, ErrForeignKey):
 			return n.quarantine(ctx, x.delivery, dedup.ClassKeyReused, err)
 		case !conflicts.haveLasted(err) && conflicts.again(ctx, err):
@@ -141,9 +141,9 @@ func (n *Endpoint) serve(ctx context.Context, x *exchange) error {
 		case x.verdict == dedup.Recover: // from the time when the endpoint was leased
 			return n.quarantine(ctx, x.delivery, dedup.ClassIndeterminate, ErrUnresolved)
 		case x.verdict != dedup.Busy:
-			return n.ackHeld(ctx, x.leasedDelivery, held)
+			return n.endHeld(ctx, x.leasedDelivery, held)
 		case !n.await(ctx, x, &busy):
-			return n.nack(ctx, x.delivery, x.event(EventBusy), dedup.RetryAfter(ErrBusy, time.Second))
+			return n.retryLater(ctx, x.delivery, x.event(EventBusy), dedup.RetryAfter(ErrBusy, time.Second))
 		}
 	}
 }
@@ -162,16 +162,15 @@ func (n *Endpoint) isWorthAnotherTry(err error) bool {
 }
 
 // conclude ends a request that gets its handler's answer. err is the handler's.
-func (n *Endpoint) conclude(ctx context.Context, x *exchange, err error) error {
+func (n *Endpoint) conclude(ctx context.Context, x *exchange, err error) Outcome {
 	if err != nil {
 		return n.unavailable(ctx, x.leasedDelivery, n.classOf(err), err)
 	}
-	n.tell(ctx, x.delivery, x.event(EventClaimed))
-	return nil
+	return n.ack(ctx, x.delivery, ackCommitted, x.event(EventClaimed))
 }
 
 // giveUp ends a request that the store has failed, or could not commit.
-func (n *Endpoint) giveUp(ctx context.Context, x *exchange, err error) error {
+func (n *Endpoint) giveUp(ctx context.Context, x *exchange, err error) Outcome {
 	class := n.classOf(err)
 	switch {
 	case errors.Is(err, store.ErrConflict):

@@ -138,7 +138,7 @@ func (c *Core) before(stamp, horizon time.Time) bool {
 
 // remember handles a new record whose predecessor may have been swept. It calls the reconciler if there is
 // one, and otherwise parks the intent. failed is the error of the sweep check, if any.
-func (l *Leased) remember(ctx context.Context, e *leasedDelivery, o *owned, failed error) error {
+func (l *Leased) remember(ctx context.Context, e *leasedDelivery, o *owned, failed error) Outcome {
 	event := e.event(EventFailed)
 	switch {
 	case failed != nil:

@@ -20,36 +20,37 @@ import (
 // shutdown would lose them.
 const settleTimeout = 10 * time.Second
 
-// ackOrNack ends a delivery that failed. It is acked only as a dead letter, or if its intent has taken effect meanwhile.
-func (c *Transactional) ackOrNack(ctx context.Context, d *delivery, class dedup.Class, err error) error {
+// endFailed ends a delivery that failed. It is acked only as a dead letter, or if its intent has taken effect meanwhile.
+func (c *Transactional) endFailed(ctx context.Context, d *delivery, class dedup.Class, err error) Outcome {
 	class = c.unlessSelfCancelled(ctx, d, class)
 	event := d.event(EventFailed)
 	event.Class = class
 	switch {
 	case errors.Is(err, store.ErrFutureTime) && time.Until(d.claim.At) < 23*time.Hour: // it is the store's clock that is wrong
 		event.Kind, event.Class = EventUnavailable, dedup.ClassInfrastructure
-		return c.nack(ctx, d, event, err)
+		return c.retryLater(ctx, d, event, err)
 	case errors.Is(err, store.ErrFutureTime) && c.mayBury(d):
 		return c.quarantine(ctx, d, dedup.ClassInvalidKey, err)
 	case class == dedup.ClassInfrastructure:
 		event.Kind = EventUnavailable
-		return c.nack(ctx, d, event, err)
+		return c.retryLater(ctx, d, event, err)
 	case class == dedup.ClassCanceled, !c.mayBury(d):
-		return c.nack(ctx, d, event, err)
+		return c.retryLater(ctx, d, event, err)
 	}
 	return c.recordFailure(ctx, d, event, err)
 }
 
 // countPanic is deferred by handle. It counts a panic during an attempt, which then goes on to the router unless the
 // message has become a dead letter.
-func (c *Transactional) countPanic(ctx context.Context, d *delivery, attempting *bool, outcome *error) {
+func (c *Transactional) countPanic(ctx context.Context, d *delivery, attempting *bool, outcome *Outcome) {
 	switch {
 	case !*attempting:
 	case !c.mayBury(d):
 		c.tell(ctx, d, d.event(EventFailed))
 	default:
 		if fault := recover(); fault != nil {
-			if *outcome = c.ackOrNack(ctx, d, dedup.ClassTransient, Panicked(fault)); *outcome != nil {
+			*outcome = c.endFailed(ctx, d, dedup.ClassTransient, Panicked(fault))
+			if !outcome.Acks() {
 				panic(fault)
 			}
 		}
@@ -69,7 +70,7 @@ func (c *Core) unlessSelfCancelled(ctx context.Context, d *delivery, class dedup
 }
 
 // recordFailure counts the failure, and dead-letters the message after its last attempt.
-func (c *Transactional) recordFailure(ctx context.Context, d *delivery, event Event, err error) error {
+func (c *Transactional) recordFailure(ctx context.Context, d *delivery, event Event, err error) Outcome {
 	c.sharing.failed.Store(0)
 	letter := c.letterOfRun(d)
 	letter.Reason = c.reason(d, err)
@@ -80,7 +81,7 @@ func (c *Transactional) recordFailure(ctx context.Context, d *delivery, event Ev
 	})
 	if recordErr != nil {
 		event.Kind, event.Class = EventUnavailable, c.classOf(recordErr)
-		return c.nack(ctx, d, event, errors.Join(err, recordErr))
+		return c.retryLater(ctx, d, event, errors.Join(err, recordErr))
 	}
 	if settled.Held == nil { // otherwise the failure is left to another delivery
 		failpoint.Hit(failpoint.Failed)
@@ -90,18 +91,17 @@ func (c *Transactional) recordFailure(ctx context.Context, d *delivery, event Ev
 		d.created = true
 		event.Kind, event.Class = EventDead, event.Class.After(settled.Attempts, c.config.MaxAttempts)
 		c.logDeadLetter(ctx, d, event)
-		c.tell(ctx, d, event)
-		return nil
+		return c.ack(ctx, d, ackDeadLetter, event)
 	}
 	if settled.Held != nil && settled.Held.Record.Status == dedup.Completed && endedItself(err) { // the claim may stand for half an effect
 		return c.quarantine(ctx, d, dedup.ClassPermanent, err)
 	}
 	if settled.Held != nil {
 		if d.verdict = c.decide(ctx, d, settled.Held.Record, settled.Held.Now); d.verdict != dedup.Busy {
-			return c.ackHeld(ctx, d)
+			return c.endHeld(ctx, d)
 		}
 	}
-	return c.nack(ctx, d, event, err)
+	return c.retryLater(ctx, d, event, err)
 }
 
 // endedItself reports whether a handler has ended its transaction in a way that the store could not stop.
@@ -111,14 +111,14 @@ func endedItself(err error) bool {
 
 // quarantine stores the message as a dead letter without touching a claim, and acks it.
 // Without a message, as in Do, the reason is the caller's error.
-func (c *Core) quarantine(ctx context.Context, d *delivery, class dedup.Class, reason error) error {
+func (c *Core) quarantine(ctx context.Context, d *delivery, class dedup.Class, reason error) Outcome {
 	event := d.event(EventDead)
 	event.Class = class
 	if d.isCall() {
 		event.Kind = EventFailed
 		d.failed = new(event)
 		c.tell(ctx, d, event)
-		return reason
+		return nacked(reason)
 	}
 	d.invalid = class == dedup.ClassInvalidKey
 	letter := d.letterInLane()
@@ -131,36 +131,40 @@ func (c *Core) quarantine(ctx context.Context, d *delivery, class dedup.Class, r
 	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
 	if c.staysRemoved(recording, d, letter) {
-		c.tell(ctx, d, d.event(EventDuplicate))
-		return nil
+		return c.ack(ctx, d, ackRemoved, d.event(EventDuplicate))
 	}
 	d.letter.Class = class // the ID in the log may depend on it
 	err := c.store.Quarantine(recording, letter)
 	c.noteStore(ctx, err)
 	if err != nil {
 		event.Kind, event.Class = EventUnavailable, c.classOf(err)
-		return c.nack(ctx, d, event, errors.Join(reason, err))
+		return c.retryLater(ctx, d, event, errors.Join(reason, err))
 	}
 	c.logDeadLetter(ctx, d, event)
-	c.tell(ctx, d, event)
-	return nil
+	return c.ack(ctx, d, ackDeadLetter, event)
 }
 
-// nack reports the outcome, delays redelivery, and returns the error that nacks the message. It returns nil if it has
-// deferred the message instead.
-func (c *Core) nack(ctx context.Context, d *delivery, event Event, err error) error {
+// retryLater ends a delivery whose message must come again: from the store if it can be deferred, and else from the broker. If the
+// broker would delete it first, it becomes a dead letter.
+func (c *Core) retryLater(ctx context.Context, d *delivery, event Event, err error) Outcome {
 	if isWaiting(err) {
 		event.Kind, event.Class = EventBusy, ""
 	}
 	event.Deferred = c.deferFailed(ctx, d, event, err)
-	if !event.Deferred && c.isLastTry(d, event, err) {
+	if event.Deferred {
+		return c.ack(ctx, d, ackDeferred, event)
+	}
+	if c.isLastTry(d, event, err) {
 		d.origin.Last = false // the letter may fail too
 		return c.quarantine(ctx, d, dedup.ClassExhausted, fmt.Errorf("the broker would have deleted it before its next try: %w", err))
 	}
+	return c.nack(ctx, d, event, err)
+}
+
+// nack reports the last event of a delivery, delays its redelivery, and returns the outcome that nacks its message.
+func (c *Core) nack(ctx context.Context, d *delivery, event Event, err error) Outcome {
 	d.failed = new(event)
-	if c.tell(ctx, d, event); event.Deferred {
-		return nil
-	}
+	c.tell(ctx, d, event)
 	if !d.isCall() { // the caller of Do decides when to retry
 		if event.Kind == EventUnavailable {
 			c.handlersFailed(ctx, err)
@@ -171,9 +175,9 @@ func (c *Core) nack(ctx context.Context, d *delivery, event Event, err error) er
 		}
 	}
 	if d.claim.ID.IsZero() {
-		return fmt.Errorf("consumer %s: %w", c.config.Name, err)
+		return nacked(fmt.Errorf("consumer %s: %w", c.config.Name, err))
 	}
-	return fmt.Errorf("consumer %s: claim %s: %w", c.config.Name, d.claim.ID, err)
+	return nacked(fmt.Errorf("consumer %s: claim %s: %w", c.config.Name, d.claim.ID, err))
 }
 
 // isLastTry reports whether a message that has not taken effect must be kept as a dead letter, and the store may take one.
@@ -182,11 +186,18 @@ func (c *Core) isLastTry(d *delivery, event Event, err error) bool {
 		event.Class != dedup.ClassCanceled && !errors.Is(err, store.ErrUnavailable)
 }
 
+// retryAfterOutage ends a delivery that has met an outage, which counts no attempt.
+func (c *Core) retryAfterOutage(ctx context.Context, d *delivery, err error) Outcome {
+	event := d.event(EventUnavailable)
+	event.Class = dedup.ClassInfrastructure
+	return c.retryLater(ctx, d, event, err)
+}
+
 // interrupted ends a delivery whose context ended while it waited.
-func (c *Core) interrupted(ctx context.Context, d *delivery, err error) error {
+func (c *Core) interrupted(ctx context.Context, d *delivery, err error) Outcome {
 	event := d.event(EventFailed)
 	event.Class = dedup.ClassCanceled
-	return c.nack(ctx, d, event, err)
+	return c.retryLater(ctx, d, event, err)
 }
 
 // Causes for which a handler's context ends.
@@ -296,15 +307,15 @@ func Panicked(fault any) error {
 }
 
 // Refuse nacks a message that the entrance does not let in, without counting an attempt.
-func (c *Core) Refuse(ctx context.Context, message *Message, class dedup.Class, err error) error {
+func (c *Core) Refuse(ctx context.Context, message *Message, class dedup.Class, err error) Outcome {
 	d, event := c.refusal(message, class)
-	return c.nack(ctx, d, event, err)
+	return c.retryLater(ctx, d, event, err)
 }
 
-// RefuseOrBury is Refuse for a message that may have been acked already. That becomes a dead letter, and the result is nil.
-func (c *Core) RefuseOrBury(ctx context.Context, message *Message, class dedup.Class, err error) error {
+// RefuseOrBury is Refuse for a message that may have been acked already. That becomes a dead letter.
+func (c *Core) RefuseOrBury(ctx context.Context, message *Message, class dedup.Class, err error) Outcome {
 	d, event := c.refusal(message, class)
-	return c.buryIfAckedEarly(ctx, d, c.nack(ctx, d, event, err))
+	return c.buryIfAckedEarly(ctx, d, c.retryLater(ctx, d, event, err))
 }
 
 // refusal returns a delivery that tells its subscriber nothing but when to redeliver, and its event.
@@ -316,13 +327,13 @@ func (c *Core) refusal(message *Message, class dedup.Class) (*delivery, Event) {
 	return d, event
 }
 
-// buryIfAckedEarly returns the error that nacks a message. If something has acked the message already, it will not be
-// redelivered, so it is stored as a dead letter instead.
-func (c *Core) buryIfAckedEarly(ctx context.Context, d *delivery, err error) error {
-	if err == nil || c.identity.Shadow || !d.message.IsAcked(ctx) {
-		return err
+// buryIfAckedEarly stores a nacked message as a dead letter if something has acked it already, since it will not be
+// redelivered. Any other outcome stays.
+func (c *Core) buryIfAckedEarly(ctx context.Context, d *delivery, outcome Outcome) Outcome {
+	if outcome.Acks() || c.identity.Shadow || !d.message.IsAcked(ctx) {
+		return outcome
 	}
-	return c.quarantine(ctx, d, dedup.ClassPermanent, fmt.Errorf("%w: %w", ErrAckedEarly, err))
+	return c.quarantine(ctx, d, dedup.ClassPermanent, fmt.Errorf("%w: %w", ErrAckedEarly, outcome.Err()))
 }
 
 // letterOf captures the whole message in case it is dead-lettered.

@@ -80,14 +80,13 @@ func (l *Leased) isUndone(ctx context.Context, e *leasedDelivery, o *owned) (boo
 	return err == nil && !mayHaveEffect(made, o.lease.Generation), err
 }
 
-// ackUndone ends such a delivery as its compensation would have.
-func (l *Leased) ackUndone(ctx context.Context, e *leasedDelivery, o *owned) error {
+// endUndone ends such a delivery as its compensation would have.
+func (l *Leased) endUndone(ctx context.Context, e *leasedDelivery, o *owned) Outcome {
 	if _, err := l.seal(ctx, e, o); err != nil {
 		return l.unavailable(ctx, e, l.classOf(err), err)
 	}
 	e.verdict = dedup.FailedBefore
-	l.tell(ctx, e.delivery, e.event(EventDuplicate))
-	return nil
+	return l.ack(ctx, e.delivery, ackForestalled, e.event(EventDuplicate))
 }
 
 // forestall is Forestall for a delivery of the key. sealFree ends a record that it could take at once.

@@ -38,7 +38,7 @@ type Input struct {
 // the handler has used that transaction; it is nil if that can't be known.
 type Run func(ctx context.Context, tx store.Tracking) (store.Answer, error)
 
-// Result is the outcome of an input, beside the error.
+// Result is what a caller learns beside the [Outcome].
 type Result struct {
 	// Verdict is Proceed if the handler has run, and Replay if the intent had taken effect before.
 	Verdict dedup.Verdict

@@ -112,15 +112,15 @@ type crowdedError struct{}
 func (crowdedError) Error() string   { return "as many calls are under way as Concurrency allows" }
 func (crowdedError) Unwrap() []error { return []error{ErrBusy, context.Canceled} }
 
-// releaseAndNack gives up the lease and nacks, because no worker is free to run the handler. o is nil, or the lease of a new
+// releaseCrowded gives up the lease and nacks, because no worker is free to run the handler. o is nil, or the lease of a new
 // record. The release is tried for as long as the lease lasts: once that has run out, nothing says that the handler has not begun.
-func (l *Leased) releaseAndNack(ctx context.Context, e *leasedDelivery, o *owned) error {
+func (l *Leased) releaseCrowded(ctx context.Context, e *leasedDelivery, o *owned) Outcome {
 	var released error
 	for again := o != nil; again; {
 		released = l.release(ctx, o, store.Release{Repeatable: true, Reason: "waited for other calls before the handler began"})
 		again = released != nil && !errors.Is(released, dedup.ErrLeaseLost) && time.Since(o.since) < l.config.Lease && deadline.Sleep(ctx, l.config.Lease/30)
 	}
-	return l.nack(ctx, e.delivery, e.event(EventBusy), errors.Join(crowdedError{}, released))
+	return l.retryLater(ctx, e.delivery, e.event(EventBusy), errors.Join(crowdedError{}, released))
 }
 
 // extend waits no longer than the lease lasts: another may take the record then.

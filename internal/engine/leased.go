@@ -40,19 +40,19 @@ func NewLeased(st LeasedStore, config LeasedConfig) *Leased {
 	return l
 }
 
-// Handle takes a message or a call to its outcome. For a message, a nil error means ack, and any other means nack.
-func (l *Leased) Handle(ctx context.Context, in Input) (Result, error) {
+// Handle takes a message or a call to its outcome.
+func (l *Leased) Handle(ctx context.Context, in Input) (Result, Outcome) {
 	e := l.newLeasedDelivery(in)
 	if advice := l.lacksTransactionFor(in); advice != "" {
 		return Result{}, l.RefuseOrBury(ctx, in.Message, dedup.ClassInfrastructure, l.refuseUncounted(ctx, advice))
 	}
-	err := l.deliver(ctx, e.delivery, func(ctx context.Context, invalid error) error {
+	outcome := l.deliver(ctx, e.delivery, func(ctx context.Context, invalid error) Outcome {
 		if invalid != nil {
 			return l.observe(ctx, e, &classedError{dedup.ClassInvalidKey, invalid})
 		}
 		return l.handle(ctx, e)
 	})
-	return e.result(), err
+	return e.result(), outcome
 }
 
 // leasedDelivery is one delivery to a leased consumer, with what it has learned from the stored record.
@@ -121,13 +121,12 @@ type owned struct {
 	holder [16]byte  // that of its claim
 }
 
-// handle takes a delivery to its outcome: nil acks a message, an error nacks it.
-func (l *Leased) handle(ctx context.Context, e *leasedDelivery) error {
+// handle takes a delivery to its outcome.
+func (l *Leased) handle(ctx context.Context, e *leasedDelivery) Outcome {
 	l.report(ctx, e.delivery)
 	if l.identity.Shadow {
 		return l.observe(ctx, e, nil)
 	}
-	busy := busyWait{hold: l.config.BusyHold}
 	retries := retries{left: l.config.StoreRetries}
 	if e.origin != nil && e.origin.Place != (feedback.Place{}) { // see rereads
 		copy(e.holder[:], e.origin.Place[:])
@@ -142,17 +141,15 @@ func (l *Leased) handle(ctx context.Context, e *leasedDelivery) error {
 	e.lendWorker()
 	defer e.endCall(false)
 	for {
-		if left := l.pause.left(); (l.sharesWorkers(e.delivery) || e.isCall()) && left > 0 {
-			return l.unavailable(ctx, e, dedup.ClassInfrastructure, dedup.RetryAfter(store.ErrUnavailable, left))
-		}
-		if err := l.pause.wait(ctx); err != nil {
-			return l.interrupted(ctx, e.delivery, err)
+		outcome, ended := l.holdBack(ctx, beforeClaim, e, nil)
+		if ended {
+			return outcome
 		}
 		o, held, err := l.claim(l.enter(ctx, e.delivery, claiming), e)
 		l.leave(e.delivery, err)
 		switch {
 		case errors.Is(err, store.ErrFlooded):
-			return l.nack(ctx, e.delivery, e.event(EventFlooded), dedup.RetryAfter(err, time.Minute))
+			return l.retryLater(ctx, e.delivery, e.event(EventFlooded), dedup.RetryAfter(err, time.Minute))
 		case errors.Is(err, ErrForeignKey):
 			return l.quarantine(ctx, e.delivery, dedup.ClassKeyReused, err)
 		case err != nil:
@@ -161,34 +158,30 @@ func (l *Leased) handle(ctx context.Context, e *leasedDelivery) error {
 				continue
 			}
 			return l.unavailable(ctx, e, class, err)
-		case o != nil && (ctx.Err() != nil || l.turnsBack(e.delivery)):
-			return l.giveBack(ctx, e, o)
-		case o != nil && e.mayCall(ctx):
+		}
+		outcome, ended = l.holdBack(ctx, afterClaim, e, o)
+		switch {
+		case ended:
+			return outcome
+		case o != nil:
 			failpoint.Hit(failpoint.LeaseTaken)
 			return l.own(ctx, e, o)
-		case e.crowded:
-			return l.releaseAndNack(ctx, e, o)
-		case e.turn.Behind:
-			return l.deferBehind(ctx, e)
-		case e.turn.Stale:
-			l.tell(ctx, e.delivery, e.replayed())
-			return nil
 		case e.verdict != dedup.Busy:
-			return l.ackHeld(ctx, e, held)
-		case !l.awaitClaim(ctx, e.delivery, &busy):
-			return l.nack(ctx, e.delivery, e.event(EventBusy), l.busyError(e, held))
+			return l.endHeld(ctx, e, held)
+		case !l.awaitClaim(ctx, e.delivery, &e.busy):
+			return l.retryLater(ctx, e.delivery, e.event(EventBusy), l.busyError(e, held))
 		}
 	}
 }
 
 // giveBack ends a delivery whose context ended, or whose consumer was paused, before its handler began.
-func (l *Leased) giveBack(ctx context.Context, e *leasedDelivery, o *owned) error {
+func (l *Leased) giveBack(ctx context.Context, e *leasedDelivery, o *owned) Outcome {
 	released := l.release(ctx, o, store.Release{Repeatable: e.verdict != dedup.Recover && !e.repeats, Reason: "interrupted before the handler began"})
 	return l.interrupted(ctx, e.delivery, errors.Join(cmp.Or(ctx.Err(), errPaused), released))
 }
 
 // own continues a delivery once this process holds the lease.
-func (l *Leased) own(ctx context.Context, e *leasedDelivery, o *owned) error {
+func (l *Leased) own(ctx context.Context, e *leasedDelivery, o *owned) Outcome {
 	ended := false
 	defer func() {
 		if !ended { // panicking: the outcome is unknown
@@ -196,38 +189,38 @@ func (l *Leased) own(ctx context.Context, e *leasedDelivery, o *owned) error {
 			l.tell(ctx, e.delivery, e.event(EventFailed))
 		}
 	}()
-	var err error
+	var outcome Outcome
 	if e.verdict == dedup.Recover {
 		l.tell(ctx, e.delivery, e.event(EventReclaimed))
 	}
 	if e.guarded {
 		l.readRestores(ctx)
-		err = l.run(ctx, e, o, true)
+		outcome = l.run(ctx, e, o, true)
 	} else if e.verdict == dedup.Recover {
-		err = l.follow(ctx, e, o)
+		outcome = l.follow(ctx, e, o)
 	} else if e.superseded {
-		err = l.park(ctx, e, o)
+		outcome = l.park(ctx, e, o)
 	} else if e.repeats {
-		err = l.run(ctx, e, o, false)
+		outcome = l.run(ctx, e, o, false)
 	} else if forgotten, failed := l.mayHaveRun(ctx, e, o); forgotten || failed != nil {
-		err = l.remember(ctx, e, o, failed)
+		outcome = l.remember(ctx, e, o, failed)
 	} else {
-		err = l.run(ctx, e, o, true)
+		outcome = l.run(ctx, e, o, true)
 	}
 	ended = true
-	return err
+	return outcome
 }
 
 // run runs the handler under the lease and settles the record. fresh says that no earlier run
 // of this generation can have had an effect.
-func (l *Leased) run(ctx context.Context, e *leasedDelivery, o *owned, fresh bool) error {
+func (l *Leased) run(ctx context.Context, e *leasedDelivery, o *owned, fresh bool) Outcome {
 	ctx, e.verdict = l.withOrigin(ctx, e.delivery), dedup.Proceed
 	if fresh {
 		e.unbooked = ""
 		if undone, err := l.isUndone(ctx, e, o); err != nil {
 			return l.settleFailure(ctx, e, o, dedup.NoEffect(err), evidenceOf(ctx, fresh))
 		} else if undone {
-			return l.ackUndone(ctx, e, o)
+			return l.endUndone(ctx, e, o)
 		}
 	}
 	if err := l.freshen(ctx, o); err != nil {
@@ -268,19 +261,19 @@ func (l *Leased) work(ctx context.Context, e *leasedDelivery) error {
 	return err
 }
 
-// ackHeld ends a delivery whose intent has ended before.
-func (l *Leased) ackHeld(ctx context.Context, e *leasedDelivery, held *store.HeldRecord) error {
+// endHeld ends a delivery whose intent has ended before.
+func (l *Leased) endHeld(ctx context.Context, e *leasedDelivery, held *store.HeldRecord) Outcome {
 	if err := l.applyVersion(ctx, e, held); err != nil {
 		return l.unavailable(ctx, e, l.classOf(err), err)
 	}
 	err := l.replay(ctx, e, held)
 	switch {
-	case err == nil, !e.isCall() && e.verdict == dedup.FailedBefore && forestalled(held):
-		l.tell(ctx, e.delivery, e.event(EventDuplicate))
-		return nil
+	case err == nil:
+		return l.ack(ctx, e.delivery, ackDuplicate, e.event(EventDuplicate))
+	case !e.isCall() && e.verdict == dedup.FailedBefore && forestalled(held):
+		return l.ack(ctx, e.delivery, ackForestalled, e.event(EventDuplicate))
 	case errors.Is(err, ErrUnresolved) && l.config.Recovery.Path == dedup.Abandon && !e.isCall():
-		l.tell(ctx, e.delivery, e.event(EventAbandoned))
-		return nil
+		return l.ack(ctx, e.delivery, ackAbandoned, e.event(EventAbandoned))
 	case errors.Is(err, ErrUnresolved):
 		return l.quarantine(ctx, e.delivery, dedup.ClassIndeterminate, err)
 	case errors.Is(err, ErrKeyReused):
@@ -322,11 +315,11 @@ func (l *Leased) busyError(e *leasedDelivery, held *store.HeldRecord) error {
 }
 
 // unavailable ends a delivery after a store error.
-func (l *Leased) unavailable(ctx context.Context, e *leasedDelivery, class dedup.Class, err error) error {
+func (l *Leased) unavailable(ctx context.Context, e *leasedDelivery, class dedup.Class, err error) Outcome {
 	event := e.event(EventUnavailable)
 	event.Class = class
 	if class != dedup.ClassInfrastructure {
 		event.Kind = EventFailed
 	}
-	return l.nack(ctx, e.delivery, event, err)
+	return l.retryLater(ctx, e.delivery, event, err)
 }

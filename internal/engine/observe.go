@@ -43,9 +43,9 @@ func (c *Core) mayBury(d *delivery) bool { return !d.isCall() && !c.identity.Sha
 
 // observe runs the handler regardless of the record or store errors, and reports what Enforce would have done.
 // refused is why the delivery has no claim, or nil. Derived provider keys differ on each run, so they block nothing.
-func (l *Leased) observe(ctx context.Context, e *leasedDelivery, refused error) error {
+func (l *Leased) observe(ctx context.Context, e *leasedDelivery, refused error) Outcome {
 	var o *owned
-	if refused == nil && l.pause.left() > 0 {
+	if refused == nil && l.breaker.left() > 0 {
 		refused = store.ErrUnavailable
 	}
 	if refused == nil {
@@ -76,10 +76,9 @@ func (l *Leased) observe(ctx context.Context, e *leasedDelivery, refused error) 
 	if err != nil {
 		event := e.event(EventFailed)
 		event.Class = l.classOf(err)
-		return l.nack(ctx, e.delivery, event, err)
+		return l.retryLater(ctx, e.delivery, event, err)
 	}
-	l.tell(ctx, e.delivery, e.event(EventClaimed))
-	return nil
+	return l.ack(ctx, e.delivery, ackObserved, e.event(EventClaimed))
 }
 
 // writeUnclaimed runs a settlement's writes in a transaction with a random claim. It ignores the

@@ -29,7 +29,7 @@ type Recovery struct {
 type Reconciler func(ctx context.Context, pending Pending) (Finding, error)
 
 // follow takes the recovery path of a record whose last run has an unknown outcome.
-func (l *Leased) follow(ctx context.Context, e *leasedDelivery, o *owned) error {
+func (l *Leased) follow(ctx context.Context, e *leasedDelivery, o *owned) Outcome {
 	event := e.event(EventFailed)
 	event.Attempts = o.lease.Attempts
 	if e.heldByOther {
@@ -69,7 +69,7 @@ func (l *Leased) follow(ctx context.Context, e *leasedDelivery, o *owned) error 
 }
 
 // park leaves an intent to an operator without running it, and says what is known of it.
-func (l *Leased) park(ctx context.Context, e *leasedDelivery, o *owned) error {
+func (l *Leased) park(ctx context.Context, e *leasedDelivery, o *owned) Outcome {
 	event, reason := e.event(EventFailed), cmp.Or(e.unbooked, e.restored)
 	event.Attempts = o.lease.Attempts
 	if e.superseded {
@@ -79,7 +79,7 @@ func (l *Leased) park(ctx context.Context, e *leasedDelivery, o *owned) error {
 }
 
 // skipStale ends a superseded delivery that is known to have had no effect.
-func (l *Leased) skipStale(ctx context.Context, e *leasedDelivery, o *owned) error {
+func (l *Leased) skipStale(ctx context.Context, e *leasedDelivery, o *owned) Outcome {
 	made, err := l.callsToEnd(ctx, o)
 	if err != nil || mayHaveEffect(made, o.lease.Generation) { // a finding leaves the calls that have succeeded
 		return l.park(ctx, e, o)
@@ -88,29 +88,28 @@ func (l *Leased) skipStale(ctx context.Context, e *leasedDelivery, o *owned) err
 		return l.unavailable(ctx, e, l.classOf(err), err)
 	}
 	e.takeTurn(store.Turn{Stale: true})
-	l.tell(ctx, e.delivery, e.replayed())
-	return nil
+	return l.ackReplay(ctx, e.delivery)
 }
 
 // abandon records that the outcome is unknown, and acks a message.
-func (l *Leased) abandon(ctx context.Context, e *leasedDelivery, o *owned, event Event) error {
+func (l *Leased) abandon(ctx context.Context, e *leasedDelivery, o *owned, event Event) Outcome {
 	ending := store.Ending{Class: dedup.ClassIndeterminate, Reason: unresolved(e.unbooked).Error(), Entity: e.claim.Entity, Version: e.claim.Version}
 	if err := l.settle(ctx, o, ending, nil); err != nil {
 		return l.unavailable(ctx, e, l.classOf(err), err)
 	}
 	event.Kind, event.Class = EventAbandoned, dedup.ClassIndeterminate
-	l.tell(ctx, e.delivery, event)
 	if e.isCall() {
 		e.failed = new(event)
-		return ErrUnresolved
+		l.tell(ctx, e.delivery, event)
+		return nacked(ErrUnresolved)
 	}
 	l.logAbandoned(ctx, e.delivery, event)
-	return nil
+	return l.ack(ctx, e.delivery, ackAbandoned, event)
 }
 
 // reconcile calls the reconciler and applies its finding. If last is set and the outcome stays unknown, the
 // message is dead-lettered.
-func (l *Leased) reconcile(ctx context.Context, e *leasedDelivery, o *owned, event Event, last bool) error {
+func (l *Leased) reconcile(ctx context.Context, e *leasedDelivery, o *owned, event Event, last bool) Outcome {
 	found, write, err := l.askReconciler(ctx, e, o)
 	if err != nil {
 		event.Class = l.unlessSelfCancelled(ctx, e.delivery, l.classOf(err))
@@ -123,7 +122,7 @@ func (l *Leased) reconcile(ctx context.Context, e *leasedDelivery, o *owned, eve
 			event.Kind = EventUnavailable
 		}
 		released := l.release(ctx, o, store.Release{Counted: counted, Reason: err.Error() + e.cleared})
-		return l.nack(ctx, e.delivery, event, errors.Join(ErrUnresolved, err, released))
+		return l.retryLater(ctx, e.delivery, event, errors.Join(ErrUnresolved, err, released))
 	}
 	switch {
 	case e.superseded && write != nil, l.distrustsFinding(e, found):

@@ -53,7 +53,7 @@ func (d *delivery) cameThrough(topic string) bool {
 
 // skipForeignRedrive acks such a copy as a duplicate. A consumer that may be its addressee under a new name keeps it as a
 // dead letter instead, since no other would run it. That is one which has no claim for it, if the addressee does not turn up.
-func (c *Core) skipForeignRedrive(ctx context.Context, d *delivery) error {
+func (c *Core) skipForeignRedrive(ctx context.Context, d *delivery) Outcome {
 	sent := headers.ParseCopy(d.message.Metadata[headers.Redrive])
 	var fate copyFate
 	unclaimed, err := c.isUnclaimed(ctx, d)
@@ -62,11 +62,9 @@ func (c *Core) skipForeignRedrive(ctx context.Context, d *delivery) error {
 	}
 	switch {
 	case err != nil && !errors.Is(err, store.ErrNoRights) && !errors.Is(err, store.ErrNoTables):
-		event := d.event(EventUnavailable)
-		event.Class = dedup.ClassInfrastructure
-		return c.nack(ctx, d, event, err)
+		return c.retryAfterOutage(ctx, d, err)
 	case fate == awaited:
-		return c.nack(ctx, d, d.event(EventBusy), Waits(errNoAddresseeYet, addresseePause))
+		return c.retryLater(ctx, d, d.event(EventBusy), Waits(errNoAddresseeYet, addresseePause))
 	case fate == orphaned:
 		return c.quarantine(ctx, d, dedup.ClassPermanent, fmt.Errorf("it was redriven for consumer %s, which has been silent since this one began: "+
 			"if this is that consumer's new name, redrive this letter; if not, drop it", sent.Consumer))
@@ -75,8 +73,7 @@ func (c *Core) skipForeignRedrive(ctx context.Context, d *delivery) error {
 			"if this is that consumer's new name, redrive this letter; if not, drop it", sent.Consumer))
 	}
 	d.verdict = dedup.Replay
-	c.tell(ctx, d, d.event(EventDuplicate))
-	return nil
+	return c.ack(ctx, d, ackForeignRedrive, d.event(EventDuplicate))
 }
 
 // copyFate is what becomes of a copy at its addressee.

@@ -109,7 +109,7 @@ func (c *Core) report(ctx context.Context, d *delivery) {
 	if int64(now) < due {
 		return
 	}
-	outage := c.pause.pending()
+	outage := c.breaker.pending()
 	if outage && r.stored.Load() || !r.next.CompareAndSwap(due, int64(now+reportEvery)) {
 		return
 	}
@@ -155,7 +155,7 @@ func (c *Core) retryReport(settings *store.Settings, asOf, after time.Duration) 
 		if c.reports.latest.Load() != settings {
 			return
 		}
-		failed := c.pause.pending() || c.sendReport(context.Background(), *settings, asOf, reportRetryTimeout) != nil
+		failed := c.breaker.pending() || c.sendReport(context.Background(), *settings, asOf, reportRetryTimeout) != nil
 		if failed && after < lastReportPause {
 			c.retryReport(settings, asOf, 2*after)
 		}

@@ -19,56 +19,56 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// pause blocks a consumer's messages while its database is unavailable. One message probes the database
+// breaker blocks a consumer's messages while its database is unavailable. One message probes the database
 // about once a second, and the others resume when it responds.
-type pause struct {
+type breaker struct {
 	mu     sync.Mutex // guards the rest
 	growth *backoff.ExponentialBackOff
-	until  time.Time     // time of the next probe; zero when there is no pause
-	over   chan struct{} // closed at the end of the pause
+	until  time.Time     // time of the next probe; zero when there is no outage
+	over   chan struct{} // closed at the end of the wait
 }
 
-func newPause() *pause {
+func newBreaker() *breaker {
 	growth := backoff.NewExponentialBackOff()
 	growth.InitialInterval, growth.MaxInterval = 100*time.Millisecond, time.Second
-	return &pause{growth: growth}
+	return &breaker{growth: growth}
 }
 
-// lengthen starts or prolongs the pause. Failures of messages that were under way when it
+// lengthen starts or prolongs the wait. Failures of messages that were under way when it
 // began do not.
-func (p *pause) lengthen() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.until.IsZero() {
-		p.over = make(chan struct{})
+func (b *breaker) lengthen() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.until.IsZero() {
+		b.over = make(chan struct{})
 	}
-	if now := time.Now(); !now.Before(p.until) {
-		p.until = now.Add(p.growth.NextBackOff())
+	if now := time.Now(); !now.Before(b.until) {
+		b.until = now.Add(b.growth.NextBackOff())
 	}
 }
 
 // end is called when the database has answered.
-func (p *pause) end() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.until.IsZero() {
-		close(p.over)
-		p.until = time.Time{}
-		p.growth.Reset()
+func (b *breaker) end() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.until.IsZero() {
+		close(b.over)
+		b.until = time.Time{}
+		b.growth.Reset()
 	}
 }
 
 // pending reports whether the database is still considered unavailable.
-func (p *pause) pending() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return !p.until.IsZero()
+func (b *breaker) pending() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return !b.until.IsZero()
 }
 
 // wait blocks until the database responds, it is the caller's turn to probe, or ctx is done.
-func (p *pause) wait(ctx context.Context) error {
+func (b *breaker) wait(ctx context.Context) error {
 	for {
-		left, over := p.turn()
+		left, over := b.turn()
 		if left <= 0 {
 			return ctx.Err()
 		}
@@ -86,26 +86,26 @@ func (p *pause) wait(ctx context.Context) error {
 }
 
 // turn returns the time until the next probe. If it is not positive, the caller has taken this turn.
-func (p *pause) turn() (left time.Duration, over <-chan struct{}) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.until.IsZero() {
+func (b *breaker) turn() (left time.Duration, over <-chan struct{}) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.until.IsZero() {
 		return 0, nil
 	}
-	if left = time.Until(p.until); left <= 0 {
-		p.until = time.Now().Add(p.growth.NextBackOff())
+	if left = time.Until(b.until); left <= 0 {
+		b.until = time.Now().Add(b.growth.NextBackOff())
 	}
-	return left, p.over
+	return left, b.over
 }
 
-// left is how long the pause goes on; not positive when there is none.
-func (p *pause) left() time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return time.Until(p.until)
+// left is how long the wait goes on; not positive when there is none.
+func (b *breaker) left() time.Duration {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return time.Until(b.until)
 }
 
-// ask calls claim with a timeout, and updates the pause from the result.
+// ask calls claim with a timeout, and updates the breaker from the result.
 func (c *Core) ask(ctx context.Context, claim func(ctx context.Context) error) error {
 	bounded, cancel := context.WithCancel(c.beginDeadline.Within(ctx))
 	defer cancel()
@@ -113,14 +113,14 @@ func (c *Core) ask(ctx context.Context, claim func(ctx context.Context) error) e
 	err := claim(bounded)
 	switch {
 	case err == nil:
-		c.pause.end()
-	case errors.Is(err, unavailable.ErrFull): // a pause would hold up duplicates, which it answers
-		c.pause.end()
+		c.breaker.end()
+	case errors.Is(err, unavailable.ErrFull): // the breaker would hold up duplicates, which it answers
+		c.breaker.end()
 		c.LogFault(ctx, slog.LevelWarn, "store is full: only duplicates are answered, and no attempt is counted", "next", "give the server more memory")
 		return err
 	case errors.Is(err, store.ErrUnavailable) && !errors.Is(err, context.Canceled):
 		err = c.advise(bounded, err)
-		c.pause.lengthen()
+		c.breaker.lengthen()
 	}
 	c.noteStore(ctx, err)
 	return err
@@ -156,7 +156,7 @@ func (c *Core) awaitClaim(ctx context.Context, d *delivery, busy *busyWait) (aga
 
 // wouldBlockOthers reports whether waiting for the database would hold up workers that other consumers need.
 func (c *Core) wouldBlockOthers(d *delivery) bool {
-	return c.sharesWorkers(d) && c.pause.left() > 0
+	return c.sharesWorkers(d) && c.breaker.left() > 0
 }
 
 // Workers stands for those of a subscription whose nacks delay no other message. It notes which consumers they serve. The zero

@@ -16,7 +16,7 @@ import (
 )
 
 // settleSuccess records the success and runs write in the same transaction.
-func (l *Leased) settleSuccess(ctx context.Context, e *leasedDelivery, o *owned, reason string, write func(ctx context.Context) error) error {
+func (l *Leased) settleSuccess(ctx context.Context, e *leasedDelivery, o *owned, reason string, write func(ctx context.Context) error) Outcome {
 	switch err := l.settle(ctx, o, l.ending(ctx, e, "", reason), write); {
 	case errors.Is(err, store.ErrStale):
 		e.superseded = true
@@ -28,12 +28,10 @@ func (l *Leased) settleSuccess(ctx context.Context, e *leasedDelivery, o *owned,
 	}
 	failpoint.Hit(failpoint.Settled)
 	e.recorded = true
-	event := e.event(EventClaimed)
 	if e.verdict == dedup.Replay {
-		event.Kind = EventReconciled
+		return l.ack(ctx, e.delivery, ackReconciled, e.event(EventReconciled))
 	}
-	l.tell(ctx, e.delivery, event)
-	return nil
+	return l.ack(ctx, e.delivery, ackSettled, e.event(EventClaimed))
 }
 
 // isUnwritten reports whether the failure of a settlement is that of its run; see [Input].Unwritten.
@@ -81,7 +79,7 @@ func (e *leasedDelivery) stillUnbooked(err error) error {
 }
 
 // settleFailure ends a run that has failed.
-func (l *Leased) settleFailure(ctx context.Context, e *leasedDelivery, o *owned, err error, seen evidence) error {
+func (l *Leased) settleFailure(ctx context.Context, e *leasedDelivery, o *owned, err error, seen evidence) Outcome {
 	event := e.event(EventFailed)
 	event.Class = l.unlessSelfCancelled(ctx, e.delivery, l.classOf(err))
 	if errors.Is(err, provider.ErrWindowOver) {
@@ -89,7 +87,7 @@ func (l *Leased) settleFailure(ctx context.Context, e *leasedDelivery, o *owned,
 	}
 	if errors.Is(err, dedup.ErrLeaseLost) {
 		event.Kind, event.Class = EventLeaseLost, ""
-		return l.nack(ctx, e.delivery, event, err)
+		return l.retryLater(ctx, e.delivery, event, err)
 	}
 	err = e.stillUnbooked(err)
 	if event.Class.Counted() || event.Class == dedup.ClassPermanent {
@@ -117,12 +115,12 @@ func (l *Leased) settleFailure(ctx context.Context, e *leasedDelivery, o *owned,
 		event.Kind = EventUnavailable
 	}
 	released := l.release(ctx, o, store.Release{Repeatable: harmless, Counted: event.Class.Counted(), Reason: err.Error() + e.cleared})
-	return l.nack(ctx, e.delivery, event, errors.Join(err, released))
+	return l.retryLater(ctx, e.delivery, event, errors.Join(err, released))
 }
 
 // bury records the intent as FAILED, dead-letters the message and runs write, in one transaction. Without a
 // message it returns err.
-func (l *Leased) bury(ctx context.Context, e *leasedDelivery, o *owned, event Event, class dedup.Class, err error, write func(ctx context.Context) error) error {
+func (l *Leased) bury(ctx context.Context, e *leasedDelivery, o *owned, event Event, class dedup.Class, err error, write func(ctx context.Context) error) Outcome {
 	event.Class = class
 	ending := l.ending(ctx, e, class, err.Error())
 	if !e.isCall() {
@@ -136,7 +134,7 @@ func (l *Leased) bury(ctx context.Context, e *leasedDelivery, o *owned, event Ev
 	if settleErr := l.settle(ctx, o, ending, write); settleErr != nil {
 		event.Kind = EventUnavailable
 		_ = l.release(ctx, o, store.Release{Counted: true, Reason: err.Error()}) // else the lease runs out
-		return l.nack(ctx, e.delivery, event, errors.Join(err, settleErr))
+		return l.retryLater(ctx, e.delivery, event, errors.Join(err, settleErr))
 	}
 	failpoint.Hit(failpoint.Settled)
 	if e.isCall() {
@@ -146,7 +144,7 @@ func (l *Leased) bury(ctx context.Context, e *leasedDelivery, o *owned, event Ev
 		if !e.recorded && !errors.Is(err, ErrUnresolved) {
 			err = fmt.Errorf("%w: %w", ErrUnresolved, err)
 		}
-		return err
+		return nacked(err)
 	}
 	event.Kind = EventDead
 	l.logDeadLetter(ctx, e.delivery, event)
@@ -154,6 +152,5 @@ func (l *Leased) bury(ctx context.Context, e *leasedDelivery, o *owned, event Ev
 		facts := append([]any{"claim", e.claim.ID.String(), "cause", mask.Pattern(cause)}, l.roles.Next("dead", "causes")...)
 		l.LogFault(ctx, slog.LevelError, "payment or other call went through, and is not booked", facts...)
 	}
-	l.tell(ctx, e.delivery, event)
-	return nil
+	return l.ack(ctx, e.delivery, ackDeadLetter, event)
 }

@@ -111,7 +111,7 @@ func (l *Leased) mayTakeNow(ctx context.Context, e *leasedDelivery, held *store.
 }
 
 // deferBehind ends a delivery that is behind deferred messages of its key.
-func (l *Leased) deferBehind(ctx context.Context, e *leasedDelivery) error {
+func (l *Leased) deferBehind(ctx context.Context, e *leasedDelivery) Outcome {
 	state, unread := l.restores.Read(ctx, l.roles)
 	if forgotten, err := l.forgotten(ctx, e.delivery); forgotten || err != nil || unread != nil || state.Open || l.before(e.stamp, state.Until) {
 		return l.Core.deferBehind(ctx, e.delivery, e.stamp)

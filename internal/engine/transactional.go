@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -32,16 +31,16 @@ func NewTransactional(st store.Inbox, config Config) *Transactional {
 	return c
 }
 
-// Handle takes a message or a call to its outcome. For a message, a nil error means ack, and any other means nack.
-func (c *Transactional) Handle(ctx context.Context, in Input) (Result, error) {
+// Handle takes a message or a call to its outcome.
+func (c *Transactional) Handle(ctx context.Context, in Input) (Result, Outcome) {
 	d := c.newDelivery(in)
-	err := c.deliver(ctx, d, func(ctx context.Context, invalid error) error {
+	outcome := c.deliver(ctx, d, func(ctx context.Context, invalid error) Outcome {
 		if invalid != nil {
 			c.overruleInvalidKey(ctx, d)
 		}
 		return c.handle(ctx, d)
 	})
-	return Result{Verdict: d.verdict}, err
+	return Result{Verdict: d.verdict}, outcome
 }
 
 // batch holds the deliveries that share a transaction, in order. Usually there is one.
@@ -61,36 +60,25 @@ type batch struct {
 	lineage *rebuild.Lineage
 }
 
-// handle takes one delivery to its outcome, and so to the last step: nil acks it, an error nacks it. It repeats the
-// attempt while the database fails, other transactions are faster or the claim is in flight, each for a limited time.
-func (c *Transactional) handle(ctx context.Context, d *delivery) (outcome error) {
+// handle takes one delivery to its outcome. It repeats the attempt while the database fails, other transactions are faster or the
+// claim is in flight, each for a limited time.
+func (c *Transactional) handle(ctx context.Context, d *delivery) (outcome Outcome) {
 	c.report(ctx, d)
-	busy := busyWait{hold: c.config.BusyHold}
 	retries := retries{left: c.config.StoreRetries}
 	conflicts := conflicts{within: c.config.HandlerTimeout}
 	attempting := false
 	defer c.recordRunEnd(ctx, d)
 	defer c.countPanic(ctx, d, &attempting, &outcome)
 	for {
-		if c.wouldBlockOthers(d) {
-			return c.ackOrNack(ctx, d, dedup.ClassInfrastructure, store.ErrUnavailable)
-		}
-		if err := c.pause.wait(ctx); err != nil {
-			return c.interrupted(ctx, d, err)
-		}
 		attempting = true
-		observed, err := c.wasObserved(ctx, d)
-		if !observed && err == nil {
-			_, err = c.attempt(ctx, &batch{all: []*delivery{d}})
-		}
+		done, held, err := c.attempt(ctx, &batch{all: []*delivery{d}})
 		attempting = false
 		switch {
-		case errors.Is(err, errUnmarked):
-			if ended, outcome := c.watchForDeath(ctx, d, &busy); ended {
+		case held != nil && held.single != nil:
+			outcome, ended := held.single(c, ctx, d)
+			if ended {
 				return outcome
 			}
-		case errors.Is(err, errPaused):
-			return c.interrupted(ctx, d, err)
 		case err != nil:
 			c.followLevel(ctx, d, err)
 			class := c.classOf(err)
@@ -104,20 +92,25 @@ func (c *Transactional) handle(ctx context.Context, d *delivery) (outcome error)
 			if worthRetrying(class, err) && (conflicts.again(ctx, err) || retries.again(ctx)) {
 				continue
 			}
-			return c.ackOrNack(ctx, d, class, err)
-		case d.verdict == dedup.Proceed:
+			return c.endFailed(ctx, d, class, err)
+		case done == 1:
 			c.sharing.size.worked(1)
-			c.tell(ctx, d, d.event(EventClaimed))
-			return nil
-		case d.turn.Behind:
-			return c.deferBehind(ctx, d, time.Time{})
+			return c.ackDone(ctx, d)
 		case d.verdict != dedup.Busy:
 			c.sharing.size.worked(1)
-			return c.ackHeld(ctx, d)
-		case !c.awaitClaim(ctx, d, &busy):
-			return c.nack(ctx, d, d.event(EventBusy), ErrBusy)
+			return c.endHeld(ctx, d)
+		case !c.awaitClaim(ctx, d, &d.busy):
+			return c.retryLater(ctx, d, d.event(EventBusy), ErrBusy)
 		}
 	}
+}
+
+// ackDone acks a delivery that attempt has counted as done.
+func (c *Transactional) ackDone(ctx context.Context, d *delivery) Outcome {
+	if d.verdict == dedup.Replay {
+		return c.ackReplay(ctx, d)
+	}
+	return c.ack(ctx, d, ackCommitted, d.event(EventClaimed))
 }
 
 // attempt takes a batch through one transaction:
@@ -127,60 +120,43 @@ func (c *Transactional) handle(ctx context.Context, d *delivery) (outcome error)
 //	commit   COMMIT, with all that was sent
 //
 // It returns the number of leading deliveries that have taken effect, now or earlier. The verdict of the
-// next one explains the stop. On error nothing is committed.
-func (c *Transactional) attempt(ctx context.Context, b *batch) (done int, err error) {
+// next one explains the stop. On error, or if a stage has held the batch, nothing is committed.
+func (c *Transactional) attempt(ctx context.Context, b *batch) (done int, held *stage, err error) {
+	if held, err = c.holdBack(ctx, beforeClaim, b, nil); held != nil || err != nil {
+		return 0, held, err
+	}
 	tx, err := c.take(ctx, b.all)
 	if tx == nil || err != nil {
-		return b.through(), err
+		return b.through(), nil, err
 	}
 	b.yielding, _ = tx.(conflict.Yielding)
 	failpoint.Hit(failpoint.Claimed)
-	if err := c.holdBack(ctx, b.all, tx); err != nil {
+	if held, err = c.holdBack(ctx, afterClaim, b, tx); held != nil || err != nil {
 		_ = tx.Rollback(ctx)
-		return 0, err
+		return 0, held, err
 	}
-	if done = b.through(); done == 0 {
-		return 0, tx.Rollback(ctx)
+	done = b.through()
+	if done == 0 {
+		return 0, nil, tx.Rollback(ctx)
 	}
 	if done, err = c.limitSharing(ctx, b, done, tx); err != nil {
 		_ = tx.Rollback(ctx)
-		return 0, err
+		return 0, nil, err
 	}
 	b.lineage = c.lineage()
 	if done, err = c.handleNew(ctx, b, done, tx); err != nil {
-		return 0, err
+		return 0, nil, err
 	}
 	if b.lineage == nil && c.lineage() != nil {
-		return 0, errors.Join(errOtherVoice, tx.Rollback(ctx))
+		return 0, nil, errors.Join(errOtherVoice, tx.Rollback(ctx))
 	}
 	failpoint.Hit(failpoint.BeforeCommit)
 	if err := c.commit(ctx, b.all, done, tx); err != nil {
-		return 0, err
+		return 0, nil, err
 	}
 	failpoint.Hit(failpoint.Committed)
 	c.warnOfStrayWrites(ctx, tx)
-	return done, nil
-}
-
-// holdBack keeps new deliveries from running in a pause, if they may have run before, if it is not their turn, or if they must be
-// marked first.
-func (c *Transactional) holdBack(ctx context.Context, all []*delivery, tx store.Batch) error {
-	if c.turnsBack(all[0]) {
-		return errPaused
-	}
-	if err := c.preventRerun(ctx, all, tx); err != nil {
-		return err
-	}
-	if err := takeTurns(all, tx); err != nil {
-		return err
-	}
-	if behind, _ := split(all); len(behind) > 0 {
-		return errBehind
-	}
-	if slices.ContainsFunc(all, needsMark) {
-		return errUnmarked
-	}
-	return nil
+	return done, nil, nil
 }
 
 // through returns the number of leading deliveries whose verdict is Proceed or Replay.
@@ -393,12 +369,11 @@ func (c *Transactional) commit(ctx context.Context, all []*delivery, done int, t
 	return err
 }
 
-// ackHeld ends a delivery whose claim is held and not in flight, as a duplicate or a dead letter.
-func (c *Transactional) ackHeld(ctx context.Context, d *delivery) error {
+// endHeld ends a delivery whose claim is held and not in flight, as a duplicate or a dead letter.
+func (c *Transactional) endHeld(ctx context.Context, d *delivery) Outcome {
 	switch d.verdict {
 	case dedup.Replay:
-		c.tell(ctx, d, d.replayed())
-		return nil
+		return c.ackReplay(ctx, d)
 	case dedup.KeyReused:
 		return c.quarantine(ctx, d, dedup.ClassKeyReused, c.reused(d))
 	case dedup.FailedBefore:
@@ -407,5 +382,5 @@ func (c *Transactional) ackHeld(ctx context.Context, d *delivery) error {
 		return c.quarantine(ctx, d, dedup.ClassExpired, ErrExpired)
 	}
 	// A claim whose lease ran out belongs to a leased consumer of the same name.
-	return c.nack(ctx, d, d.event(EventBusy), fmt.Errorf("%w: verdict %s", ErrBusy, d.verdict))
+	return c.retryLater(ctx, d, d.event(EventBusy), fmt.Errorf("%w: verdict %s", ErrBusy, d.verdict))
 }

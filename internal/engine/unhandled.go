@@ -50,7 +50,7 @@ func (c *Core) keptLane(d *delivery, reason error) (lane [16]byte, ok bool) {
 }
 
 // keep ends the delivery of a message from the broker that has no handler, or can't be read.
-func (c *Core) keep(ctx context.Context, d *delivery, lane [16]byte) error {
+func (c *Core) keep(ctx context.Context, d *delivery, lane [16]byte) Outcome {
 	c.report(ctx, d)
 	d.lane = lane
 	return c.deferBehind(ctx, d, d.stamp)
@@ -94,7 +94,7 @@ func (c *Core) laneOfUnread(ctx context.Context, d *delivery, reason error) (lan
 }
 
 // refuseUnread ends the delivery of a message without a claim.
-func (c *Core) refuseUnread(ctx context.Context, d *delivery, reason error) error {
+func (c *Core) refuseUnread(ctx context.Context, d *delivery, reason error) Outcome {
 	switch lane, holds, err := c.laneOfUnread(ctx, d, reason); {
 	case err != nil:
 		return c.interrupted(ctx, d, err)
