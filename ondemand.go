@@ -223,26 +223,11 @@ func (f *function) start(ctx context.Context) (*run, error) {
 	ctx, cancel := shareOf(ctx, 0.9) // an error says more than a timeout
 	defer cancel()
 	r := &run{core: f.core, source: f.broker}
-	err := r.check(ctx, nil)
-	if err == nil {
-		r.expectEvents()
-		r.noticeRestore(ctx)
-		err = r.contracts.Begin(ctx, nil)
-	}
-	if err == nil {
-		err = r.contracts.SignAll(ctx)
-	}
+	err := r.start(ctx, ctx, nil)
 	if err == nil {
 		var state whole.State
 		state, err = whole.Load(ctx, f.db.roles)
 		f.restored = state.Until
-	}
-	if err == nil {
-		r.lockOrder()
-		err = r.subscribe(ctx)
-	}
-	if err == nil {
-		err = r.shareOutbox(ctx, true)
 	}
 	if err != nil {
 		r.disconnect()

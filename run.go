@@ -57,24 +57,11 @@ func (s *Service[Tx]) Run(ctx context.Context) error {
 	if r.operators != nil { // a liveness probe must pass during a long migration
 		defer r.serveOperators(ctx)()
 	}
-	err = r.check(ctx, err)
-	if err == nil {
-		r.expectEvents()
-		r.noticeRestore(ctx)
-		err = r.contracts.Begin(ctx, r.broker)
-	}
-	if err == nil {
-		err = r.contracts.SignAll(ctx)
-	}
-	if err == nil {
+	keepReading := context.AfterFunc(ctx, stopReading) // a subscription may wait for the broker
+	err = r.start(ctx, reading, err)
+	keepReading()
+	if r.signed {
 		defer r.contracts.SignOff(ctx)
-		r.lockOrder()
-		keepReading := context.AfterFunc(ctx, stopReading) // it may wait for the broker
-		err = r.subscribe(reading)
-		keepReading()
-	}
-	if err == nil {
-		err = r.shareOutbox(ctx, true)
 	}
 	switch {
 	case errors.Is(ctx.Err(), context.Canceled), ctx.Err() != nil && err == nil:
@@ -91,6 +78,7 @@ type run struct {
 	*core
 	wired     []*wired
 	contracts deployment.Deployment
+	signed    bool          // the store has the contracts
 	apart     *pgxpool.Pool // has the connections of contracts
 	source    broker.Broker
 	broker    broker.Connection // to source

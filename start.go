@@ -22,45 +22,103 @@ import (
 // startTimeout bounds each question to the database or the broker at the start. Migrations have no limit.
 const startTimeout = 30 * time.Second
 
-// check finds all mistakes that it can before a message is read, and builds the parts that will run. It waits for
-// servers only if no mistake is known, which includes earlier.
-func (r *run) check(ctx context.Context, earlier error) error {
-	wrong := []error{earlier}
-	note := func(err error) bool {
-		wrong = append(wrong, err)
-		return err == nil
+// start takes the steps of a start, up to the first that fails. No message is handled before all have succeeded. The subscriptions
+// last as long as reading. earlier has the mistakes that are known already.
+func (r *run) start(ctx, reading context.Context, earlier error) error {
+	for _, step := range []func() error{
+		func() error { return r.check(ctx, earlier) },
+		func() error { r.expectEvents(); return nil },
+		func() error { r.noticeRestore(ctx); return nil },
+		func() error { return r.placeConsumers(ctx) },
+		func() error { return r.signContracts(ctx) },
+		func() error { r.lockOrder(); return nil },
+		func() error { return r.subscribe(reading) },
+		func() error { return r.shareOutbox(ctx, true) },
+	} {
+		if err := step(); err != nil {
+			return err
+		}
 	}
-	var err error
+	return nil
+}
+
+// check builds the parts that will run, and returns all mistakes together. So it goes on after a mistake, and leaves out only the
+// steps that depend on it. It waits for servers only if no mistake is known.
+func (r *run) check(ctx context.Context, earlier error) error {
+	var ofDatabase, ofTopics, ofOutbox, ofRouter error
+	ofWiring := r.wireConsumers()
+	ofSweeper := r.newSweeper()
+	noDatabase, noBroker := r.awaitServers(ctx, cmp.Or(earlier, ofWiring, ofSweeper) == nil)
+	if noDatabase == nil && !r.unusable {
+		ofDatabase = r.checkDatabase(ctx, ofWiring == nil)
+	}
+	if noDatabase == nil && noBroker == nil && r.broker != nil { // the database may be the broker too
+		ofTopics = r.checkTopics(ctx)
+		ofOutbox = r.checkOutbox(ctx)
+	}
+	if ofWiring == nil && ofTopics == nil {
+		ofRouter = r.newRouter()
+	}
+	return errors.Join(earlier, ofWiring, ofSweeper, mistake.Within("database", noDatabase), ofDatabase,
+		mistake.Within("Broker", noBroker), ofTopics, ofOutbox, ofRouter)
+}
+
+// wireConsumers combines handlers and settings, and collects the consumers' contracts.
+func (r *run) wireConsumers() (err error) {
 	r.wired, err = r.wire()
-	sound := note(err)
 	r.contracts.Store, r.contracts.Firsts, r.contracts.Logger = r.db.store, r.firsts, r.config.Logger
 	for _, one := range r.wired {
 		r.contracts.Consumers = append(r.contracts.Consumers, one.contract)
 	}
-	note(r.newSweeper())
-	ofDatabase, ofBroker := r.awaitServers(ctx, errors.Join(wrong...) == nil)
-	if !r.unusable && note(mistake.Within("database", ofDatabase)) && note(mistake.Within("database", r.db.prepare(ctx, r.config.Migrate, r.needsFlow()))) {
-		r.db.warnOfNoNamespace(ctx)
-		r.warnOfLowerIsolation(ctx)
-		if note(r.contracts.Check(ctx)) && sound && r.onDemand && r.broker != nil {
-			note(r.forwardRedriven(ctx))
-		}
-		note(r.findFormerDeferrals(ctx))
+	return err
+}
+
+// checkDatabase prepares the tables, and compares the consumers with what is stored. wired means that their wiring has no mistake.
+func (r *run) checkDatabase(ctx context.Context, wired bool) error {
+	if err := r.db.prepare(ctx, r.config.Migrate, r.needsFlow()); err != nil {
+		return mistake.Within("database", err)
 	}
-	if note(mistake.Within("Broker", ofBroker)) && r.broker != nil && ofDatabase == nil { // the database may be the broker too
-		for _, one := range r.wired {
-			if one.topic != "" {
-				sound = note(mistake.Within(mistake.Consumer(one.name), r.keepLonger(ctx, &one.settings.Config, one.topic))) && sound
-			}
-		}
-		if note(r.newRelay(ctx)) && !r.unusable {
-			note(r.shareOutbox(ctx, false))
-		}
+	r.db.warnOfNoNamespace(ctx)
+	r.warnOfLowerIsolation(ctx)
+	err := r.contracts.Check(ctx)
+	if err == nil && wired && r.onDemand && r.broker != nil {
+		err = r.forwardRedriven(ctx)
 	}
-	if sound {
-		note(r.newRouter())
+	return errors.Join(err, r.findFormerDeferrals(ctx))
+}
+
+// checkTopics fits each consumer's retention to its topic.
+func (r *run) checkTopics(ctx context.Context) error {
+	var wrong []error
+	for _, one := range r.wired {
+		if one.topic != "" {
+			wrong = append(wrong, mistake.Within(mistake.Consumer(one.name), r.keepLonger(ctx, &one.settings.Config, one.topic)))
+		}
 	}
 	return errors.Join(wrong...)
+}
+
+// checkOutbox builds the relay, and refuses a broker that the other relays of the database don't use.
+func (r *run) checkOutbox(ctx context.Context) error {
+	if err := r.newRelay(ctx); err != nil || r.unusable {
+		return err
+	}
+	return r.shareOutbox(ctx, false)
+}
+
+// placeConsumers applies start points and rebuilds. A function can't move a position at its broker.
+func (r *run) placeConsumers(ctx context.Context) error {
+	if r.onDemand {
+		return r.contracts.Begin(ctx, nil)
+	}
+	return r.contracts.Begin(ctx, r.broker)
+}
+
+// signContracts tells the other deployments of this one.
+func (r *run) signContracts(ctx context.Context) error {
+	err := r.contracts.SignAll(ctx)
+	r.signed = err == nil
+	return err
 }
 
 // warnOfLowerIsolation names the parts whose code may rely on the database's default. One that has chosen its level does not.

@@ -133,33 +133,12 @@ type wired struct {
 // wireOne combines a consumer's handlers with its settings.
 func (c *core) wireOne(sub *subscriber) (*wired, error) {
 	settings, wrong := c.settingsOf(sub.name, sub.recovery)
-	if settings.Key == nil && sub.takes() == answers {
-		settings.Key = consumer.MessageUUID()
-	}
-	if (sub.takes() == answers || sub.takes() == events) && settings.Isolation > sql.LevelReadCommitted {
-		wrong = errors.Join(wrong, errors.New("Isolation: the steps of a saga are READ COMMITTED; name the other consumers in Configure"))
-	}
-	if sub.takesAll() {
-		wrong = errors.Join(wrong, settings.fitBatches(c.db.roles))
-	}
+	wrong = errors.Join(wrong, c.fitSettings(sub, settings))
 	w := &wired{subscriber: sub, settings: settings, ownKey: settings.Key != nil, scope: scope{of: c, outbox: settings.Outbox}, contract: settings.forContract(contract.Terms{
 		Broker: nameOf(c.config.Broker), Topic: sub.topic, Group: settings.Group, Leased: sub.recovery != nil, Keys: settings.Types,
 		Ignore: slices.Compact(slices.Sorted(slices.Values(settings.Ignore))), Types: make(map[string]contract.Type),
 	})}
-	if sub.takes() == commands {
-		wrong = errors.Join(wrong, c.fitCommands(w))
-	}
-	w.receives = hasCommandKey(settings.Key) && settings.Mode != dedup.Observe && sub.takes() != answers
-	if sub.handlers[0].isRaw() {
-		wrong = errors.Join(wrong, w.wireRaw())
-	} else {
-		wrong = errors.Join(wrong, c.wireTyped(w))
-	}
-	if sub.takes() == commands {
-		settings.Defer.OrderingKey = compensationsApart(settings.Defer.OrderingKey)
-	} else if sub.takes() == events { // an early one must not hold up the event of an earlier step
-		wrong, settings.Defer.OrderingKey = errors.Join(wrong, c.fitEvents(w)), func(*message.Message) string { return "" }
-	}
+	wrong = errors.Join(wrong, c.wireReading(w))
 	settings.OuterCodePassesThrough = true // the router is the service's own, and has nothing before the consumer
 	outlast(&settings.Config)
 	w.mayDefer = c.db.roles.Deferring != nil && !c.onDemand
@@ -171,6 +150,41 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 		_, err = w.deferring(protector, new(feed), nil)
 	}
 	return w, mistake.Within(mistake.Consumer(sub.name), wrong, reasons(err))
+}
+
+// fitSettings completes the settings for the kind of a consumer's handlers, and refuses those that don't suit it.
+func (c *core) fitSettings(sub *subscriber, settings *Settings) (wrong error) {
+	if settings.Key == nil && sub.takes() == answers {
+		settings.Key = consumer.MessageUUID()
+	}
+	if (sub.takes() == answers || sub.takes() == events) && settings.Isolation > sql.LevelReadCommitted {
+		wrong = errors.New("Isolation: the steps of a saga are READ COMMITTED; name the other consumers in Configure")
+	}
+	if sub.takesAll() {
+		wrong = errors.Join(wrong, settings.fitBatches(c.db.roles))
+	}
+	return wrong
+}
+
+// wireReading decides how a consumer reads the type, the key and the ordering key of a message.
+func (c *core) wireReading(w *wired) (wrong error) {
+	if w.takes() == commands {
+		wrong = c.fitCommands(w)
+	}
+	w.receives = hasCommandKey(w.settings.Key) && w.settings.Mode != dedup.Observe && w.takes() != answers
+	if w.handlers[0].isRaw() {
+		wrong = errors.Join(wrong, w.wireRaw())
+	} else {
+		wrong = errors.Join(wrong, c.wireTyped(w))
+	}
+	switch w.takes() {
+	case commands:
+		w.settings.Defer.OrderingKey = compensationsApart(w.settings.Defer.OrderingKey)
+	case events:
+		wrong = errors.Join(wrong, c.fitEvents(w))
+		w.settings.Defer.OrderingKey = func(*message.Message) string { return "" } // an early one must not hold up the event of an earlier step
+	}
+	return wrong
 }
 
 // wireRaw completes a consumer whose handler takes undecoded messages.
