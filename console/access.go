@@ -52,7 +52,7 @@ func (v *visit) admit() error {
 	case len(v.route.needs) > 0 && !slices.ContainsFunc(v.route.needs, v.may):
 		return errNoRight
 	}
-	if err := v.optional.need(v.route.section); err != nil {
+	if err := v.need(v.route.section); err != nil {
 		return err
 	}
 	return v.readForm()

@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"strings"
 	"time"
+
+	"github.com/oncebox/oncebox/internal/roles"
 )
 
 // Console is the console's [http.Handler]. It is safe for concurrent use.
@@ -28,7 +30,7 @@ import (
 //     transaction, so a crash can leave the letters.
 type Console struct {
 	store     Roles
-	optional  optional
+	roles     *roles.Store
 	config    Config
 	origins   *http.CrossOriginProtection
 	templates *template.Template
@@ -57,7 +59,7 @@ func NewFor(st Roles, config Config) (*Console, error) {
 		err = errors.Join(err, errors.New("store is nil"))
 	}
 	c := &Console{
-		store: st, optional: optionalOf(st), config: config, origins: http.NewCrossOriginProtection(),
+		store: st, roles: roles.Of(st), config: config, origins: http.NewCrossOriginProtection(),
 		looks:     cache[look]{keep: lookEvery, timeout: config.Timeout},
 		groupings: cache[grouping]{keep: groupEvery, timeout: config.Timeout},
 		results:   cache[[]count]{keep: lookEvery, timeout: config.Timeout},
@@ -73,7 +75,7 @@ func NewFor(st Roles, config Config) (*Console, error) {
 	if err != nil {
 		return nil, fmt.Errorf("console: %w", err)
 	}
-	if off := c.optional.off(); len(off) > 0 {
+	if off := c.off(); len(off) > 0 {
 		config.Logger.Info("console leaves out pages, since the store lacks their roles", "roles", off)
 	}
 	return c, nil

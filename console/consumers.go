@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/lifecycle"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -32,7 +33,7 @@ func (v *visit) consumers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	all, err := v.optional.lifecycle.Contracts(ctx)
+	all, err := v.roles.Lifecycle.Contracts(ctx)
 	if err != nil && !errors.Is(err, store.ErrNoTables) {
 		return err
 	}
@@ -65,12 +66,12 @@ func (v *visit) subscriber(l look, name string, signed *contract.Contract) subsc
 	if own, is := l.pauses[name]; is {
 		one.Since, one.Outlook = own.Since, own.Outlook(l.Now)
 		one.Offers = []offer{v.offer(offer{
-			Action: Pause, Label: "Resume " + name, Then: afterResume, Commands: []string{v.order("consumers", "resume", name)},
+			Action: Pause, Label: "Resume " + name, Then: afterResume, Commands: []string{v.order(repair.ResumeConsumer{Consumer: name})},
 			Fields: map[string]string{"consumer": name, "since": exact(own.Since)},
 		})}
 	} else if one.Refusal = lifecycle.MayPause(signed, l.Now); one.Refusal == nil {
 		one.Offers = []offer{v.offer(offer{
-			Action: Pause, Label: "Pause " + name, Commands: []string{v.order("consumers", "pause", name)},
+			Action: Pause, Label: "Pause " + name, Commands: []string{v.order(repair.PauseConsumer{Consumer: name})},
 			Then:   afterPause + " If you pause it now, " + triage.PauseOf(name, signed, l.Overview, l.Now).Outlook(l.Now) + ".",
 			Fields: map[string]string{"consumer": name},
 		})}
@@ -85,7 +86,7 @@ const (
 
 // pauseOrResume ends the pause that the page has shown, or begins one if it has shown none.
 func (v *visit) pauseOrResume(ctx context.Context) error {
-	f, st := &v.form, v.optional.lifecycle
+	f, st := &v.form, v.roles.Lifecycle
 	order, shown := lifecycle.Order{Consumer: f.Get("consumer"), Who: v.who, Why: f.why()}, f.instant("since")
 	if f.check("consumer", order.Consumer != ""); f.err != nil {
 		return f.err
@@ -114,7 +115,7 @@ func (v *visit) pauseOrResume(ctx context.Context) error {
 		do, done, note = lifecycle.Pause, "paused", afterPause
 	}
 	return v.start(ctx, &run{Noun: "consumer", Done: done, Note: note, action: Pause, total: 1, change: func(ctx context.Context, _ int) error {
-		changed, err := do(ctx, v.optional.roles, order)
+		changed, err := do(ctx, v.roles, order)
 		if err == nil && !changed {
 			return store.ErrChanged
 		}

@@ -48,7 +48,7 @@ func (c *Console) pageOf(ctx context.Context, id dedup.ClaimID) (string, error) 
 	if _, err := c.store.FindLetter(ctx, id); !errors.Is(err, store.ErrNoLetter) {
 		return "letter", err
 	}
-	if _, err := c.optional.findSaga(ctx, id); !errors.Is(err, store.ErrNoSaga) {
+	if _, err := c.findSaga(ctx, id); !errors.Is(err, store.ErrNoSaga) {
 		return "saga", err
 	}
 	story, err := triage.StoryOf(ctx, c.store, id)
@@ -99,12 +99,12 @@ func (c *Console) matchAt(ctx context.Context, at store.ConsumerState, key dedup
 		}
 	}
 	if defers {
-		if deferred, err := triage.DeferredOf(ctx, c.optional.roles, claim); err != nil || len(deferred) > 0 {
+		if deferred, err := triage.DeferredOf(ctx, c.roles, claim); err != nil || len(deferred) > 0 {
 			return []match{{story, at.Name, "It is deferred"}}, err
 		}
 	}
 	if id, err := dedup.NewSagaID(at.Name, key); err == nil {
-		if instance, err := c.optional.findSaga(ctx, id); !errors.Is(err, store.ErrNoSaga) {
+		if instance, err := c.findSaga(ctx, id); !errors.Is(err, store.ErrNoSaga) {
 			return []match{{link("saga", "id", id.String()), at.Name, "Saga, " + place(instance.SagaState)}}, err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -53,7 +54,7 @@ func (v *visit) grouping(ctx context.Context, consumer string) (grouping, error)
 		}
 		for _, prospect := range store.Prospects() {
 			if sums[prospect] > 0 {
-				g.Sums = append(g.Sums, count{sums[prospect], triage.WordsOf(prospect).Short, signOf(prospect)})
+				g.Sums = append(g.Sums, count{sums[prospect], repair.WordsOf(prospect).Short, signOf(prospect)})
 			}
 		}
 		return g, err
@@ -106,7 +107,7 @@ func (v *visit) cause(ctx context.Context) error {
 	body.Rows, body.Next = cut(found.Forecasts, skip, "cause", "consumer", found.Consumer, "id", found.ID)
 	for _, share := range found.Shares {
 		which := found.Selection(share.Prospect)
-		one, err := v.outlook(ctx, share, which.Flags(), map[string]string{
+		one, err := v.outlook(ctx, share, repair.Letters{Selection: which}, map[string]string{
 			"consumer": which.Consumer, "cause": which.Cause, "since": exact(which.Since), "until": exact(which.Until),
 		})
 		if err != nil {
@@ -189,7 +190,7 @@ func (v *visit) letter(ctx context.Context) error {
 		Hidden  *hidden
 	}{StoredLetter: forecasts[0].Letter}
 	share := triage.Shares(forecasts)[0]
-	named := append([]string{id.String()}, triage.Selection{Prospect: share.Prospect, Until: body.LastAt}.Flags()...)
+	named := repair.Letters{IDs: [][16]byte{id}, Selection: triage.Selection{Prospect: share.Prospect, Until: body.LastAt}}
 	if body.Outlook, err = v.outlook(ctx, share, named, map[string]string{"letter": id.String()}); err != nil {
 		return err
 	}

@@ -32,15 +32,15 @@ func (c *Console) look(ctx context.Context) (look, error) {
 		var outboxErr error
 		var down []string
 		beside.Go(func() { // on a second connection, while letters are counted
-			if l.Outbox, outboxErr = c.optional.outboxState(ctx); outboxErr == nil {
+			if l.Outbox, _, outboxErr = triage.OutboxOf(ctx, c.roles); outboxErr == nil {
 				l.reports, outboxErr = triage.ReportsOf(ctx, c.store, "", store.ReportsCurrent)
 			}
 			if outboxErr == nil {
-				down, outboxErr = c.optional.unavailableTopics(ctx, l.Outbox)
+				down, outboxErr = c.unavailableTopics(ctx, l.Outbox)
 			}
 		})
 		if l.Overview, err = c.store.Overview(ctx); err == nil {
-			l.Deferrals, err = triage.DeferralsOf(ctx, c.optional.roles)
+			l.Deferrals, err = triage.DeferralsOf(ctx, c.roles)
 		}
 		beside.Wait()
 		if err = cmp.Or(err, outboxErr); err != nil {
@@ -48,7 +48,7 @@ func (c *Console) look(ctx context.Context) (look, error) {
 		}
 		l.Deferrals = slices.DeleteFunc(l.Deferrals, func(one store.Deferrals) bool { return one.Messages == 0 })
 		facts := triage.Facts{Whole: l.Overview, Outbox: l.Outbox, Deferrals: l.Deferrals, Reports: l.reports}
-		if err := facts.Complete(ctx, c.optional.roles); err != nil {
+		if err := facts.Complete(ctx, c.roles); err != nil {
 			return l, err
 		}
 		needs := facts.Needs()
@@ -106,7 +106,7 @@ func (c *Console) tabs(l look) []tab {
 		{"unknown", "Unknown", l.counts[triage.UnknownOutcomes]}, {"sagas", "Sagas", l.counts[triage.ParkedSagas]},
 		{"outbox", "Outbox", l.Outbox.Parked + l.Outbox.Dead}, {"consumers", "Consumers", int64(len(l.pauses))}, {"trail", "Trail", 0},
 	}
-	return slices.DeleteFunc(all, func(one tab) bool { return c.optional.lacks(one.Link) != "" })
+	return slices.DeleteFunc(all, func(one tab) bool { return c.lacks(one.Link) != "" })
 }
 
 func (l look) title() string {

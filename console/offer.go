@@ -28,6 +28,9 @@ type offer struct {
 	From    string
 }
 
+// verbWords are the Label and Then of a verb's offer, and the Done of its run.
+type verbWords struct{ label, done, then string }
+
 func (v *visit) offer(o offer) offer {
 	o.Allowed, o.From = v.may(o.Action), v.here()
 	return o

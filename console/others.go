@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -32,9 +31,9 @@ type reader struct {
 
 // others forecasts the other consumers' reactions. It loads up to maxAsked letters, for a tenth of Timeout.
 func (c *Console) others(ctx context.Context, l look, forecasts []store.Forecast) (*others, error) {
-	o := c.readersOf(l, forecasts)
-	if len(o.Readers) == 0 {
-		return o, nil
+	o, err := c.readersOf(ctx, forecasts)
+	if err != nil || len(o.Readers) == 0 {
+		return o, err
 	}
 	var stored []time.Time
 	claims, began := make([][]dedup.ClaimID, len(o.Readers)), time.Now()
@@ -55,46 +54,32 @@ func (c *Console) others(ctx context.Context, l look, forecasts []store.Forecast
 	o.Unchecked = len(forecasts) - len(stored)
 	for i := range o.Readers {
 		other := &o.Readers[i]
-		standings, err := c.store.Standings(ctx, claims[i])
+		reactions, err := repair.Reactions(ctx, c.roles, claims[i])
 		if err != nil {
 			return nil, err
 		}
 		state, _ := l.consumer(other.Name)
-		for at, standing := range standings {
-			what, sign := reaction(claims[i][at], standing, state.Forgotten.After(stored[at]))
+		for at, one := range reactions {
+			what, sign := reaction(one, state.Forgotten.After(stored[at]))
 			other.Counts = tally(other.Counts, what, sign)
 		}
 	}
 	return o, nil
 }
 
-// readersOf finds the other consumers from the topics that they have reported.
-func (c *Console) readersOf(l look, forecasts []store.Forecast) *others {
-	topics, reads := make(map[string]bool), make(map[string]bool)
-	for _, one := range forecasts {
-		topics[one.Topic], topics[one.Letter.Topic] = true, true
-	}
-	for _, one := range l.reports {
-		switch name, told := one.Consumer.Name, one.Settings.Topics; {
-		case one.Consumer.Shadow, one.Settings.Front != "messages", name == forecasts[0].Letter.Consumer.Name, reads[name]:
-		case told != "" && slices.ContainsFunc(strings.Split(told, "\n"), func(topic string) bool { return topics[topic] }):
-			reads[name] = true
-		case told == "", strings.ContainsAny(told, "*>#"): // a pattern
-			reads[name] = false
-		}
-	}
-	var o others
-	for _, name := range slices.Sorted(maps.Keys(reads)) {
-		switch {
-		case !reads[name]:
-			o.Unsure = append(o.Unsure, name)
-		case c.config.Keyers[name] == nil:
+// readersOf divides the other consumers by whether the console knows their keys.
+func (c *Console) readersOf(ctx context.Context, forecasts []store.Forecast) (*others, error) {
+	readers, err := repair.FindReaders(ctx, c.roles)
+	sure, unsure := readers.Of(forecasts, "")
+	o := &others{Unsure: unsure}
+	for _, name := range sure {
+		if c.config.Keyers[name] == nil {
 			o.Keyless = append(o.Keyless, name)
-		default:
+		} else {
 			o.Readers = append(o.Readers, reader{Name: name})
 		}
 	}
-	return &o
+	return o, err
 }
 
 // claimOf returns a consumer's claim ID for a redriven letter, or zero if the message yields no key.
@@ -112,20 +97,16 @@ func (c *Console) claimOf(name string, letter store.StoredLetter) (claim dedup.C
 	return claim
 }
 
-// reaction describes what a consumer will do with a message, given the state of its own claim.
-func reaction(claim dedup.ClaimID, known store.Standing, forgotten bool) (what, sign string) {
-	var verdict dedup.Verdict
-	if held := known.Record; held != nil {
-		verdict = dedup.Decide(held.Record, held.Record.Fingerprint, held.Now)
-	}
+// reaction words a reaction. forgotten means that the consumer has swept claims as old as the message.
+func reaction(kind repair.Reaction, forgotten bool) (what, sign string) {
 	switch {
-	case claim.IsZero():
+	case kind == repair.ReaderUnknown:
 		return "may run again: it finds no key in the stored message, as when it goes by offsets", "warn"
-	case known.Claim != nil && !known.Claim.Failed, verdict == dedup.Replay:
+	case kind == repair.ReaderDone:
 		return "will be ignored: already done", "done"
-	case known.Claim != nil:
+	case kind == repair.ReaderFailed:
 		return "will not run: failed there too", "stay"
-	case known.Record != nil:
+	case kind == repair.ReaderFailedLeased, kind == repair.ReaderUnfinished:
 		return "failed, unfinished or expired there: its own policy decides", "ask"
 	case forgotten:
 		return "may run again: it has forgotten claims of that age", "warn"

@@ -7,22 +7,16 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
 
-// repair is what an operator can do to a parked message.
-type repair struct {
-	// name is that of its command.
-	name, label, done, then string
-	do                      func(st store.Operator, ctx context.Context, order store.Order) error
-}
-
-var repairs = []repair{
-	{"retry", "Retry", "retried", "Fix the cause of the error first. What waits behind a message follows it in order; one that was skipped arrives out of order.", store.Operator.RetryParked},
-	{"skip", "Skip", "skipped", "What waits behind is published, so receivers see a hole. A skipped message stays here, and can be retried later.", store.Operator.SkipParked},
-	{"drop", "Drop", "dropped", "A dropped message is deleted, and never published. What waits behind it goes on.", store.Operator.DropParked},
+var parkedWords = map[repair.ParkedVerb]verbWords{
+	repair.RetryParked: {"Retry", "retried", "Fix the cause of the error first. What waits behind a message follows it in order; one that was skipped arrives out of order."},
+	repair.SkipParked:  {"Skip", "skipped", "What waits behind is published, so receivers see a hole. A skipped message stays here, and can be retried later."},
+	repair.DropParked:  {"Drop", "dropped", "A dropped message is deleted, and never published. What waits behind it goes on."},
 }
 
 // blockage groups a topic's messages that failed in the same way. ParkedMessage is the first.
@@ -68,11 +62,11 @@ func (v *visit) outbox(ctx context.Context) error {
 		return err
 	}
 	// Query dead messages separately: thousands of others may wait between two of them.
-	failed, err := v.optional.outbox.ListParked(ctx, after, pageSize, true)
+	failed, err := v.roles.Operator.ListParked(ctx, after, pageSize, true)
 	if err != nil {
 		return err
 	}
-	parked, err := v.optional.outbox.ListParked(ctx, after, pageSize+1, false)
+	parked, err := v.roles.Operator.ListParked(ctx, after, pageSize+1, false)
 	if err != nil {
 		return err
 	}
@@ -136,42 +130,40 @@ func (v *visit) blockage(alike []store.ParkedMessage) blockage {
 	for _, one := range alike {
 		numbers = append(numbers, fmt.Sprint(one.Number))
 	}
-	for _, one := range repairs {
-		if one.name != "skip" || state == store.ParkedDead {
-			b.Offers = append(b.Offers, v.offer(offer{
-				Action: RepairOutbox, Label: one.label + " " + plural(len(alike), "message"), Then: one.then, Grave: one.name == "drop",
-				Fields:   map[string]string{"verb": one.name, "numbers": strings.Join(numbers, " "), "state": string(state)},
-				Commands: []string{v.order(slices.Concat([]string{"outbox", one.name}, numbers, []string{"--expect", string(state)})...)},
-			}))
-		}
+	for _, choice := range repair.ForParked(alike...) {
+		verb := choice.Action.(repair.ChangeParked).Verb
+		b.Offers = append(b.Offers, v.offer(offer{
+			Action: RepairOutbox, Label: parkedWords[verb].label + " " + plural(len(alike), "message"), Then: parkedWords[verb].then, Grave: verb == repair.DropParked,
+			Fields:   map[string]string{"verb": string(verb), "numbers": strings.Join(numbers, " "), "state": string(state)},
+			Commands: []string{v.order(choice.Action)},
+		}))
 	}
 	return b
 }
 
 func (v *visit) repairOutbox(ctx context.Context) error {
-	f, st := &v.form, v.optional.outbox
-	numbers, state, why := f.several("numbers"), store.ParkedState(f.Get("state")), f.why()
-	at := slices.IndexFunc(repairs, func(one repair) bool { return one.name == f.Get("verb") })
-	if f.check("verb", at >= 0); f.err != nil {
-		return f.err
-	}
-	var orders []store.Order
+	f := &v.form
+	numbers := f.several("numbers")
+	action := repair.ChangeParked{Order: v.ordered(), Verb: repair.ParkedVerb(f.Get("verb")), Expect: store.ParkedState(f.Get("state"))}
+	words, ok := parkedWords[action.Verb]
+	f.check("verb", ok)
 	for _, text := range numbers {
 		number, err := strconv.ParseInt(text, 10, 64)
-		if err != nil || number < 1 {
-			return malformed("numbers")
-		}
-		found, err := st.ListParked(ctx, number-1, 1, false)
-		if err != nil {
-			return err
-		}
-		if len(found) == 0 || found[0].Number != number || found[0].State() != state {
-			return errChanged
-		}
-		orders = append(orders, store.Order{Number: number, Who: v.who, Why: why, Expect: state})
+		f.check("numbers", err == nil && number > 0)
+		action.Numbers = append(action.Numbers, number)
+	}
+	if f.err != nil {
+		return f.err
+	}
+	plan, err := action.Plan(ctx, v.roles)
+	if err != nil {
+		return err
+	}
+	if len(plan.Refused) > 0 || action.Expect == "" {
+		return errChanged
 	}
 	return v.start(ctx, &run{
-		Noun: "message", Done: repairs[at].done, Note: "A relay goes on from here. What the broker refuses is parked again.", action: RepairOutbox, total: len(orders),
-		change: func(ctx context.Context, i int) error { return repairs[at].do(st, ctx, orders[i]) },
+		Noun: "message", Done: words.done, Note: "A relay goes on from here. What the broker refuses is parked again.", action: RepairOutbox, total: len(numbers),
+		change: func(ctx context.Context, i int) error { return action.Step(ctx, v.roles, action.Numbers[i]) },
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/internal/text/visible"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -65,11 +66,12 @@ type page struct {
 
 func (c *Console) parse() (*template.Template, error) {
 	return template.New("").Funcs(template.FuncMap{
-		"age": triage.Age, "pattern": triage.Pattern, "masked": mask.Addresses, "words": triage.WordsFor, "cause": triage.PatternOf, "step": triage.StepOf, "instance": triage.InstanceOf, "link": link, "order": c.order,
+		"age": triage.Age, "pattern": triage.Pattern, "masked": mask.Addresses, "words": repair.WordsFor, "cause": triage.PatternOf, "step": triage.StepOf, "instance": triage.InstanceOf, "link": link,
 		"id": idOf, "short": short, "when": when, "number": number, "capped": capped, "plural": plural,
 		"split": strings.Split, "isFlag": regexp.MustCompile(`^--[a-z-]{1,20}$`).MatchString,
 		"sign": signOf, "path": func(sign string) string { return signs[sign] }, "place": place, "howToFind": howToFind,
-		"releases": func() bool { return c.optional.releases },
+		"retryAllDead": func() string { return c.order(repair.ChangeParked{Verb: repair.RetryParked, AllDead: true}) },
+		"releases":     func() bool { return triage.Releases(c.roles) },
 	}).ParseFS(files, "pages/*.html")
 }
 
@@ -86,7 +88,7 @@ func (v *visit) show(ctx context.Context, name string, p page) (err error) {
 
 func (v *visit) render(status int, name string, p page) error {
 	p.Name, p.Who, p.Rights, p.Section = v.config.Name, v.who, v.rights, v.route.section
-	p.Here, p.Tabs, p.HasOutbox = cmp.Or(p.Here, v.here()), v.tabs(p.Look), v.optional.outbox != nil
+	p.Here, p.Tabs, p.HasOutbox = cmp.Or(p.Here, v.here()), v.tabs(p.Look), v.roles.Operator != nil
 	var whole bytes.Buffer
 	for _, part := range []string{"top", name, "bottom"} {
 		if err := v.templates.ExecuteTemplate(&whole, part, p); err != nil {

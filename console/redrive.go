@@ -2,12 +2,13 @@ package console
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 	"time"
 
-	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -32,8 +33,8 @@ type outlook struct {
 	Offers  []offer
 }
 
-// outlook builds the outlook for share. arguments and fields select its letters in a command and in a form.
-func (v *visit) outlook(ctx context.Context, share triage.Share, arguments []string, fields map[string]string) (outlook, error) {
+// outlook builds the outlook for share. which and fields select its letters in a command and in a form.
+func (v *visit) outlook(ctx context.Context, share triage.Share, which repair.Letters, fields map[string]string) (outlook, error) {
 	o, first := outlook{Share: share}, share.Forecasts[0].Letter
 	for _, one := range share.Forecasts {
 		if one.Holds {
@@ -44,41 +45,14 @@ func (v *visit) outlook(ctx context.Context, share triage.Share, arguments []str
 		}
 	}
 	fields["forecast"], fields["count"], fields["seen"] = string(share.Prospect), fmt.Sprint(len(share.Forecasts)), seen(share.Forecasts)
-	add := func(words string, one offer) {
-		one.Fields, one.Commands = fields, []string{v.order(append(flags(words), arguments...)...)}
-		o.Offers = append(o.Offers, v.offer(one))
-	}
-	these := plural(len(share.Forecasts), "letter")
-	if share.Prospect.Sent() && v.optional.releases {
-		o.Release = v.order(append(flags("dead release"), arguments...)...)
-	} else if share.Prospect.Sent() {
-		add("dead redrive", offer{
-			Action: Redrive, Label: "Redrive " + these, Open: signOf(share.Prospect) == "go", TryOne: len(share.Forecasts) > 1,
-			Then: "Fix the cause first: what fails again comes back. Only what this page has counted is sent.",
-		})
-	}
-	add("dead drop", offer{
-		Action: Drop, Label: "Drop " + these, Button: "Drop permanently", Grave: true,
-		Then: "What is dropped is deleted, and can't be redriven later. Claims stay as they are.",
-	})
-	switch {
-	case share.Prospect.OnlyAsNew() && v.optional.releases:
-		o.Release = v.order(append(flags("dead release --as-new"), arguments...)...)
-		return o, nil
-	case share.Prospect.OnlyAsNew():
-		add("dead redrive --as-new", offer{
-			Action: RedriveAsNew, Label: "Run " + these + " as new", Grave: true, Confirm: first.Consumer.Name,
-			Then: "The handler runs with new provider keys. An effect that is there is repeated: the customer is charged twice.",
-		})
-	case share.Prospect == store.OutcomeUnknown:
-		if triage.Unbooked(share.Forecasts[0]) && !v.optional.releases {
-			o.Book = v.order(append(flags("dead book"), arguments...)...)
-		}
-		if o.Resolve = link("unknown", "consumer", first.Consumer.Name); len(share.Forecasts) == 1 {
+	v.addOffers(&o, which, fields)
+	if share.Prospect == store.OutcomeUnknown {
+		o.Resolve = link("unknown", "consumer", first.Consumer.Name)
+		if len(share.Forecasts) == 1 {
 			o.Resolve = link("story", "id", first.ClaimID.String())
 		}
-		return o, nil
-	case !share.Prospect.Sent(), v.optional.releases:
+	}
+	if !slices.ContainsFunc(o.Offers, func(one offer) bool { return one.Action != Drop }) {
 		return o, nil
 	}
 	sent := published(share.Forecasts)
@@ -91,14 +65,48 @@ func (v *visit) outlook(ctx context.Context, share triage.Share, arguments []str
 		o.Others, err = v.others(ctx, l, sent)
 	}
 	if err == nil && len(o.Others.Keyless) > 0 && share.Prospect.Sent() {
-		o.Others.Command = v.command(append(flags("dead redrive --dry-run"), arguments...)...)
+		o.Others.Command = v.command(repair.DryRun{Of: repair.Redrive{Letters: which}}.Arguments()...)
 	}
 	return o, err
 }
 
+// addOffers words what can be done with the letters of an outlook.
+func (v *visit) addOffers(o *outlook, which repair.Letters, fields map[string]string) {
+	first, these := o.Forecasts[0], plural(len(o.Forecasts), "letter")
+	for _, action := range repair.LetterActions(v.roles, first, which) {
+		add := func(one offer) {
+			one.Fields, one.Commands = fields, []string{v.order(action)}
+			o.Offers = append(o.Offers, v.offer(one))
+		}
+		switch action := action.(type) {
+		case repair.Release:
+			o.Release = v.order(action)
+		case repair.Book:
+			o.Book = v.order(action)
+		case repair.Drop:
+			add(offer{
+				Action: Drop, Label: "Drop " + these, Button: "Drop permanently", Grave: true,
+				Then: "What is dropped is deleted, and can't be redriven later. Claims stay as they are.",
+			})
+		case repair.Redrive:
+			if action.AsNew {
+				add(offer{
+					Action: RedriveAsNew, Label: "Run " + these + " as new", Grave: true, Confirm: first.Letter.Consumer.Name,
+					Then: "The handler runs with new provider keys. An effect that is there is repeated: the customer is charged twice.",
+				})
+			} else {
+				add(offer{
+					Action: Redrive, Label: "Redrive " + these, Open: signOf(o.Prospect) == "go", TryOne: len(o.Forecasts) > 1,
+					Then: "Fix the cause first: what fails again comes back. Only what this page has counted is sent.",
+				})
+			}
+		}
+	}
+}
+
 // published returns the letters whose redrive goes through the outbox.
 func published(forecasts []store.Forecast) []store.Forecast {
-	return slices.DeleteFunc(slices.Clone(forecasts), func(one store.Forecast) bool { return one.Direct })
+	return slices.DeleteFunc(slices.Clone(forecasts), func(one store.Forecast) bool { return !repair.IsPublished(one, "") })
 }
 
 // seen returns a digest of letters as shown: their IDs, last failure times and forecasts.
@@ -139,7 +147,7 @@ func (v *visit) shown(ctx context.Context) (forecasts []store.Forecast, err erro
 
 // changeLetters redrives or drops what was shown.
 func (v *visit) changeLetters(ctx context.Context) error {
-	action, why := Action(v.name), v.form.why()
+	action, by := Action(v.name), v.ordered()
 	forecasts, err := v.shown(ctx)
 	if err != nil {
 		return err
@@ -154,53 +162,39 @@ func (v *visit) changeLetters(ctx context.Context) error {
 	case v.form.Has("one"):
 		forecasts = forecasts[:1]
 	}
-	if err := v.relayFor(ctx, action, forecasts); err != nil {
+	r, err := v.runOfLetters(ctx, action, by, forecasts)
+	if err != nil {
 		return err
 	}
-	r := v.runOfLetters(action, v.who, why, forecasts)
 	r.Note = first.Letter.Consumer.Name + ": " + triage.PatternOf(first.Letter)
 	return v.start(ctx, r)
 }
 
-// relayFor refuses an action whose messages no relay would publish.
-func (c *Console) relayFor(ctx context.Context, action Action, forecasts []store.Forecast) error {
-	if action == Drop || len(published(forecasts)) == 0 {
-		return nil
+// letterAction returns what the right Drop, Redrive or RedriveAsNew stands for.
+func letterAction(action Action, by repair.Order, which repair.Letters) repair.LetterAction {
+	if action == Drop {
+		return repair.Drop{Order: by, Letters: which}
 	}
-	if err := c.optional.need("outbox"); err != nil {
-		return err
-	}
-	state, err := c.optional.outboxState(ctx)
-	if err == nil && state.Relays == 0 {
-		return errNoRelay
-	}
-	return err
+	return repair.Redrive{Order: by, Letters: which, AsNew: action == RedriveAsNew}
 }
 
-func (c *Console) runOfLetters(action Action, who, why string, forecasts []store.Forecast) *run {
-	r := &run{Noun: "letter", Done: "dropped", action: action, total: len(forecasts)}
-	orders := make([]store.LetterOrder, len(forecasts))
-	for i, one := range forecasts {
-		orders[i] = store.LetterOrder{Letter: one.Letter.ID, Who: who, Why: why, Expect: one.Prospect, Until: one.Letter.LastAt}
+// runOfLetters prepares the change of the letters that were shown, and changes nothing yet.
+func (c *Console) runOfLetters(ctx context.Context, action Action, by repair.Order, shown []store.Forecast) (*run, error) {
+	steps, err := letterAction(action, by, repair.AsSeen(shown)).Start(ctx, c.roles, false)
+	switch {
+	case errors.As(err, new(repair.NoRelayError)):
+		return nil, errNoRelay
+	case errors.Is(err, repair.ErrRelayUnknown):
+		return nil, c.need("outbox")
+	case err != nil:
+		return nil, err
 	}
-	if action == Drop {
-		r.change = func(ctx context.Context, i int) error { return c.store.DropLetter(ctx, orders[i]) }
-		return r
-	}
-	for _, one := range forecasts {
-		r.claims, r.Kept = append(r.claims, one.Letter.ClaimID), max(r.Kept, one.Kept)
-	}
-	// An intent that has run as new soon looks as it did before, and would run once more for each of its letters.
-	repeated := make(map[dedup.ClaimID]bool)
-	var longest time.Duration
-	r.Done, r.change = "redriven", func(ctx context.Context, i int) error {
-		if repeated[r.claims[i]] {
-			return store.ErrChanged
+	r := &run{Noun: "letter", Done: "dropped", action: action, total: steps.Len(), change: steps.Step}
+	if action != Drop {
+		r.Done = "redriven"
+		for _, one := range shown {
+			r.claims, r.Kept = append(r.claims, one.Letter.ClaimID), max(r.Kept, one.Kept)
 		}
-		kept, err := c.store.Redrive(ctx, store.RedriveOrder{LetterOrder: orders[i], AsNew: action == RedriveAsNew, KeptBefore: longest})
-		longest = max(longest, kept)
-		repeated[r.claims[i]] = err == nil && action == RedriveAsNew
-		return err
 	}
-	return r
+	return r, nil
 }

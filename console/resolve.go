@@ -2,21 +2,16 @@ package console
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
-	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/dedup/provider"
-	"github.com/oncebox/oncebox/internal/sagas/ending"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
 
-// finding is one way to resolve an unknown outcome.
+// finding words one way to resolve an unknown outcome.
 type finding struct {
-	// name is that of its command.
-	name string
 	verb store.Verb
 	// letters is what is then done to the intent's dead letters.
 	letters                   Action
@@ -24,24 +19,34 @@ type finding struct {
 }
 
 var findings = []finding{
-	{"complete", store.ResolveCompleted, Drop, "It took effect", "Record as done",
+	{store.ResolveCompleted, Drop, "It took effect", "Record as done",
 		"Duplicates are acked from now on. What the handler would have written in your database is missing: book it by hand first.",
 		"The intent is recorded as done."},
-	{"fail", store.ResolveFailed, Drop, "It failed permanently", "Record as failed",
+	{store.ResolveFailed, Drop, "It failed permanently", "Record as failed",
 		"As with a declined card. Duplicates get the failure from now on.",
 		"The intent is recorded as failed."},
-	{"release", store.ResolveReopened, Redrive, "Nothing happened", "Let it run",
+	{store.ResolveReopened, Redrive, "Nothing happened", "Let it run",
 		"It runs again, and the provider's window restarts. Make sure: if there was a charge, a late run charges twice.",
 		"The intent may run again."},
-	{"repeat", store.ResolveRepeated, Redrive, "I can't tell: run it again with the same key", "Run it again",
+	{store.ResolveRepeated, Redrive, "I can't tell: run it again with the same key", "Run it again",
 		"The provider answers with the first call's result, or charges now if that never arrived. A run that comes too late makes no call. " +
 			"What the handler does without a provider key is repeated.",
 		"The intent may run again with the same keys."},
 }
 
+// findingNamed returns the finding for a verb of the command.
+func findingNamed(word string) (finding, bool) {
+	for _, one := range findings {
+		if (repair.Resolve{Verb: one.verb}).Word() == word {
+			return one, true
+		}
+	}
+	return finding{}, false
+}
+
 // settled returns the letters to drop or redrive with a finding: those of unknown outcome, if the operator may.
 func (v *visit) settled(story triage.Story, found finding) []store.Forecast {
-	if found.letters == Redrive && v.optional.releases {
+	if found.letters == Redrive && triage.Releases(v.roles) {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(story.Letters), func(one store.Forecast) bool {
@@ -50,24 +55,20 @@ func (v *visit) settled(story triage.Story, found finding) []store.Forecast {
 }
 
 func (v *visit) resolutions(story triage.Story) (offers []offer) {
-	id, version := story.Record.ClaimID.String(), fmt.Sprint(story.Record.Record.LockVersion)
-	answered := slices.ContainsFunc(story.Record.Calls, func(call store.MadeCall) bool {
-		return call.Generation == story.Record.Record.Generation && (call.Fate() == provider.Completed || call.Fate() == provider.Replayed)
-	})
-	for _, found := range findings {
-		if _, err := story.Record.Repeatable(); err != nil && found.verb == store.ResolveRepeated {
-			continue
-		}
+	for _, choice := range repair.ForRecord(*story.Record) {
+		action := choice.Action.(repair.Resolve)
+		found, _ := findingNamed(action.Word())
 		letters := v.settled(story, found)
 		one := offer{
 			Action: Resolve, Label: found.label, Button: found.button, Then: found.then,
-			Fields:   map[string]string{"id": id, "version": version, "verb": found.name, "seen": seen(letters)},
-			Commands: []string{v.order("records", found.name, id, "--expect-version", version)},
+			Fields:   map[string]string{"id": action.Claim.String(), "version": fmt.Sprint(action.Version), "verb": action.Word(), "seen": seen(letters)},
+			Commands: []string{v.order(action)},
 		}
 		for _, letter := range letters {
-			one.Commands = append(one.Commands, v.order("dead", string(found.letters), idOf(letter.Letter.ID), "--until", exact(letter.Letter.LastAt)))
+			which := repair.Letters{IDs: [][16]byte{letter.Letter.ID}, Selection: triage.Selection{Until: letter.Letter.LastAt}}
+			one.Commands = append(one.Commands, v.order(letterAction(found.letters, repair.Order{}, which)))
 		}
-		if answered && (found.verb == store.ResolveReopened || found.verb == store.ResolveFailed) {
+		if action.Denies(*story.Record).Succeeded > 0 {
 			one.Then, one.Grave = "Careful: the provider has accepted a call. "+one.Then, true
 		}
 		if len(letters) > 0 {
@@ -83,39 +84,38 @@ func (v *visit) resolutions(story triage.Story) (offers []offer) {
 // resolve records a finding, and then drops or redrives the intent's letters.
 func (v *visit) resolve(ctx context.Context) error {
 	f := &v.form
-	id, version, why := f.id("id"), f.number("version"), f.why()
-	at := slices.IndexFunc(findings, func(one finding) bool { return one.name == f.Get("verb") })
-	if f.check("verb", at >= 0); f.err != nil {
+	id, version, by := f.id("id"), f.number("version"), v.ordered()
+	found, ok := findingNamed(f.Get("verb"))
+	f.check("verb", ok)
+	if f.err != nil {
 		return f.err
 	}
 	story, err := triage.StoryOf(ctx, v.store, id)
 	if err != nil {
 		return err
 	}
-	found, record := findings[at], story.Record
 	letters := v.settled(story, found)
-	if record == nil || !record.Record.Unresolved(record.Now, 0) || seen(letters) != f.Get("seen") {
+	if seen(letters) != f.Get("seen") {
 		return errChanged
 	}
-	if err := v.relayFor(ctx, found.letters, letters); err != nil {
+	for i := range letters {
+		letters[i].Prospect = "" // the finding has changed it; a redrive still refuses what would repeat an effect
+	}
+	r, err := v.runOfLetters(ctx, found.letters, by, letters)
+	if err != nil {
 		return err
 	}
 	// A second click cancels the request, which must not leave the record resolved and its letters untouched.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), v.config.Timeout)
 	defer cancel()
-	_, err = ending.Resolve(ctx, v.store, *record, store.Resolution{
-		ClaimID: id, Seen: version, Generation: record.Record.Generation, Verb: found.verb, Retention: record.Consumer.Retention, Who: v.who, Why: why,
-	})
-	if errors.Is(err, dedup.ErrLeaseLost) || errors.Is(err, store.ErrNotRepeatable) {
+	_, err = repair.Resolve{Order: by, Claim: id, Version: version, Verb: found.verb}.Do(ctx, v.roles)
+	if repair.IsRecordRefusal(err) {
 		return errChanged
 	} else if err != nil {
 		return err
 	}
-	for i := range letters {
-		letters[i].Prospect = "" // the finding has changed it; a redrive still refuses what would repeat an effect
-	}
-	r := v.runOfLetters(found.letters, v.who, why, letters)
-	if r.Note = found.note; v.start(ctx, r) != nil {
+	r.Note = found.note
+	if v.start(ctx, r) != nil {
 		return v.redirect(link("story", "id", id.String())) // it shows the finding, and the letters that are left
 	}
 	return nil

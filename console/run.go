@@ -3,7 +3,6 @@ package console
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"net/http"
 	"slices"
 	"sync"
@@ -11,8 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/bell"
-	"github.com/oncebox/oncebox/saga"
-	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/internal/repair"
 )
 
 const (
@@ -52,6 +50,9 @@ type runs struct {
 	all    []*run
 	closed bool
 }
+
+// ordered returns who asks for a change, and why. A missing reason is an error of the form.
+func (v *visit) ordered() repair.Order { return repair.Order{Who: v.who, Why: v.form.why()} }
 
 // start begins a run and leads to its page.
 func (v *visit) start(ctx context.Context, r *run) error {
@@ -96,12 +97,6 @@ func (c *Console) work(ctx context.Context, r *run, stopped <-chan struct{}) {
 	}
 }
 
-// notAsShown are the errors that skip one target without stopping the run.
-var notAsShown = []error{
-	store.ErrChanged, store.ErrNoLetter, store.ErrClaimTaken, store.ErrKeyTaken, store.ErrMessage,
-	store.ErrNotParked, store.ErrSagaMoved, store.ErrNoSaga, saga.ErrCannotTurnBack,
-}
-
 // note counts the result of one change. It returns err if that should end the run.
 func (r *run) note(i int, err error) error {
 	r.mu.Lock()
@@ -109,7 +104,7 @@ func (r *run) note(i int, err error) error {
 	switch {
 	case err == nil:
 		r.changed = append(r.changed, i)
-	case slices.ContainsFunc(notAsShown, func(one error) bool { return errors.Is(err, one) }):
+	case repair.IsRefusal(err):
 		r.left++
 	default:
 		r.failed = true

@@ -1,34 +1,24 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
 )
 
-// decision is what an operator can do to an instance.
-type decision struct {
-	// name is that of its command.
-	name, label, done, then string
-	of                      func(saga.Choices) saga.Choice
-	do                      func(o *saga.Operator, ctx context.Context, id dedup.ClaimID, who, why string) error
-}
-
-var decisions = []decision{
-	{"retry", "Retry %s", "retried", "The step runs again now: with new provider keys if it had failed permanently, else with the same.",
-		func(c saga.Choices) saga.Choice { return c.Retry }, (*saga.Operator).Retry},
-	{"turn-back", "Turn %s back", "turned back", "What was done so far is compensated, the last step first.",
-		func(c saga.Choices) saga.Choice { return c.TurnBack }, (*saga.Operator).TurnBack},
-	{"mark-done", "Mark the step of %s as done", "marked", "For what you have done by hand. If the step's command is still in the outbox, drop it there, or it is done twice.",
-		func(c saga.Choices) saga.Choice { return c.MarkDone }, (*saga.Operator).MarkDone},
+var sagaWords = map[repair.SagaVerb]verbWords{
+	repair.RetrySaga:    {"Retry %s", "retried", "The step runs again now: with new provider keys if it had failed permanently, else with the same."},
+	repair.TurnSagaBack: {"Turn %s back", "turned back", "What was done so far is compensated, the last step first."},
+	repair.MarkStepDone: {"Mark the step of %s as done", "marked", "For what you have done by hand. If the step's command is still in the outbox, drop it there, or it is done twice."},
 }
 
 // halt groups instances with the same state and cause. Saga is the first.
@@ -57,7 +47,7 @@ func (v *visit) halt(ctx context.Context, alike []store.Saga) (halt, error) {
 	if h.Status.Ended() {
 		return h, nil
 	}
-	choices, err := saga.NewOperator(v.optional.sagas).Choices(ctx, h.ID)
+	choices, err := saga.NewOperator(v.roles.Sagas).Choices(ctx, h.ID)
 	switch {
 	case errors.Is(err, store.ErrNoSagaRules):
 		h.NoChoice = "The rules of this version are not stored. Start a runner of that version."
@@ -72,14 +62,14 @@ func (v *visit) halt(ctx context.Context, alike []store.Saga) (halt, error) {
 	for _, one := range alike {
 		ids, revisions = append(ids, one.ID.String()), append(revisions, fmt.Sprint(one.Version))
 	}
-	for _, one := range decisions {
-		if choice := one.of(choices); choice.Err == nil {
-			h.Offers = append(h.Offers, v.offer(offer{
-				Action: DecideSaga, Label: fmt.Sprintf(one.label, plural(len(alike), "saga")), Then: one.then + " Leads to: " + place(choice.State) + ".",
-				Fields:   map[string]string{"verb": one.name, "ids": strings.Join(ids, " "), "revisions": strings.Join(revisions, " ")},
-				Commands: []string{v.order(slices.Concat([]string{"saga", one.name}, ids, []string{"--expect-revision", strings.Join(revisions, ",")})...)},
-			}))
-		}
+	for _, choice := range repair.ForSagas(choices, alike...) {
+		verb := choice.Action.(repair.DecideSagas).Verb
+		words := sagaWords[verb]
+		h.Offers = append(h.Offers, v.offer(offer{
+			Action: DecideSaga, Label: fmt.Sprintf(words.label, plural(len(alike), "saga")), Then: words.then + " Leads to: " + place(verb.Choice(choices).State) + ".",
+			Fields:   map[string]string{"verb": string(verb), "ids": strings.Join(ids, " "), "revisions": strings.Join(revisions, " ")},
+			Commands: []string{v.order(choice.Action)},
+		}))
 	}
 	return h, nil
 }
@@ -107,7 +97,7 @@ func (v *visit) sagas(ctx context.Context) error {
 		if one.Parked+one.Sagas == 0 || name != "" && name != one.Name {
 			continue
 		}
-		listed, err := v.optional.sagas.ListSagas(ctx, one.Name, set, int(skip), pageSize+1)
+		listed, err := v.roles.Sagas.ListSagas(ctx, one.Name, set, int(skip), pageSize+1)
 		if err != nil {
 			return err
 		}
@@ -138,7 +128,7 @@ func (v *visit) saga(ctx context.Context) error {
 	if v.form.err != nil {
 		return v.form.err
 	}
-	found, err := v.optional.findSaga(ctx, id)
+	found, err := v.findSaga(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -150,7 +140,7 @@ func (v *visit) saga(ctx context.Context) error {
 	if body.Halt, err = v.halt(ctx, []store.Saga{found}); err != nil {
 		return err
 	}
-	if body.Log, err = v.optional.sagas.SagaLog(ctx, id, pageSize); err != nil {
+	if body.Log, err = v.roles.Sagas.SagaLog(ctx, id, pageSize); err != nil {
 		return err
 	}
 	what, texts := store.Reveal{Consumer: found.Name, ClaimID: id, Why: "data and error"}, []secret{{"Data", readable(found.Data, found.Unreadable)}, {"Last error", found.Reason}}
@@ -162,30 +152,35 @@ func (v *visit) saga(ctx context.Context) error {
 
 func (v *visit) decideSagas(ctx context.Context) error {
 	f := &v.form
-	ids, revisions, who, why := f.several("ids"), f.several("revisions"), v.who, f.why()
-	at := slices.IndexFunc(decisions, func(one decision) bool { return one.name == f.Get("verb") })
+	ids, revisions := f.several("ids"), f.several("revisions")
+	action := repair.DecideSagas{Order: v.ordered(), Verb: repair.SagaVerb(f.Get("verb"))}
+	words, ok := sagaWords[action.Verb]
 	f.check("revisions", len(revisions) == len(ids))
-	if f.check("verb", at >= 0); f.err != nil {
+	f.check("verb", ok)
+	if f.err != nil {
 		return f.err
 	}
-	shown := make([]store.Saga, len(ids))
+	var name string
 	for i, text := range ids {
 		id, err := dedup.ParseClaimID(text)
 		if err != nil {
 			return malformed("ids")
 		}
-		if shown[i], err = v.optional.findSaga(ctx, id); err != nil {
+		found, err := v.findSaga(ctx, id)
+		if err != nil {
 			return err
 		}
-		if shown[i].Data = nil; strconv.FormatInt(shown[i].Version, 10) != revisions[i] {
+		if strconv.FormatInt(found.Version, 10) != revisions[i] {
 			return errChanged
 		}
+		name = cmp.Or(name, found.Name)
+		action.Instances, action.Revisions = append(action.Instances, id), append(action.Revisions, found.Version)
 	}
-	operator := saga.NewOperator(v.optional.sagas)
 	return v.start(ctx, &run{
-		Noun: "saga", Done: decisions[at].done, Note: "A runner of " + shown[0].Name + " goes on from here.", action: DecideSaga, total: len(shown),
+		Noun: "saga", Done: words.done, Note: "A runner of " + name + " goes on from here.", action: DecideSaga, total: len(ids),
 		change: func(ctx context.Context, i int) error {
-			return decisions[at].do(operator.Expecting(shown[i].Version), ctx, shown[i].ID, who, why)
+			_, err := action.Step(ctx, v.roles, i)
+			return err
 		},
 	})
 }

@@ -9,20 +9,24 @@ import (
 	"unicode"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
 
 // command returns a shell command, or a comment if it has control characters, which are unsafe to paste even quoted.
 func (c *Console) command(arguments ...string) string {
-	line := c.optional.command(arguments...)
+	line := triage.CommandOn(c.roles, arguments...)
 	if strings.ContainsFunc(line, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return "# not shown: a name has characters that are not safe to paste"
 	}
 	return line
 }
 
-// order is a command that changes something. It is refused until its reason is filled in.
-func (c *Console) order(arguments ...string) string { return c.command(arguments...) + " --why ''" }
+// order returns the command for a change. It is refused until its reason is filled in.
+func (c *Console) order(action repair.Action) string {
+	return c.command(action.Arguments()...) + " --why ''"
+}
 
 func idOf(id [16]byte) string { return dedup.ClaimID(id).String() }
 

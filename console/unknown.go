@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
@@ -17,7 +18,7 @@ type doubt struct{ store.RecordState }
 
 // Repeat says whether the intent can run again with the same keys.
 func (d doubt) Repeat() string {
-	switch until, err := d.Repeatable(); {
+	switch until, err := repair.MayRepeat(d.RecordState); {
 	case err != nil:
 		return "not possible"
 	case until.IsZero():
@@ -63,7 +64,7 @@ func (v *visit) story(ctx context.Context) error {
 	if v.form.err != nil {
 		return v.form.err
 	}
-	switch _, err := v.optional.findSaga(ctx, id); { // the trail names instances as it names claims
+	switch _, err := v.findSaga(ctx, id); { // the trail names instances as it names claims
 	case err == nil:
 		return v.saga(ctx)
 	case !errors.Is(err, store.ErrNoSaga):

@@ -30,6 +30,17 @@ func CountCalls(ctx context.Context, st *roles.Store, state *store.OutboxState) 
 	return "", nil
 }
 
+// OutboxOf returns the state of a store's outbox after [CountCalls]. A store without an outbox has nothing in it.
+func OutboxOf(ctx context.Context, st *roles.Store) (state store.OutboxState, lapse Lapse, err error) {
+	if st.Operator == nil {
+		return state, "", nil
+	}
+	if state, err = st.Operator.State(ctx); err == nil {
+		lapse, err = CountCalls(ctx, st, &state)
+	}
+	return state, lapse, err
+}
+
 // FindCalls is [CountCalls], once Outbox is set.
 func (f *Facts) FindCalls(ctx context.Context, st *roles.Store) (err error) {
 	f.lapse, err = CountCalls(ctx, st, &f.Outbox)

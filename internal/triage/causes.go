@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/store"
@@ -18,6 +19,14 @@ import (
 type Letters interface {
 	store.Forecasting
 	ListLetters(ctx context.Context, which store.LetterQuery, limit int) ([]store.StoredLetter, error)
+}
+
+// LettersOf returns that part of a store, which must have it.
+func LettersOf(st *roles.Store) Letters {
+	return struct {
+		store.Forecasting
+		roles.LetterLister
+	}{st.Forecasting, st.LetterLister}
 }
 
 // Newest is the maximum number of letters that [Causes] groups.

@@ -95,15 +95,6 @@ func TestPattern_LeavesOutWhatDiffers(t *testing.T) {
 	}
 }
 
-func TestWords_AreThereForEachProspect(t *testing.T) {
-	t.Parallel()
-	for _, one := range store.Prospects() {
-		words := triage.WordsOf(one)
-		require.NotEmpty(t, words.Why, one)
-		require.Equal(t, !one.Sent() && one != store.Gone, strings.HasPrefix(words.Short, "will stay"), one)
-	}
-}
-
 func TestCauses_AreOfTheNewestAndSelectWhatWasSeen(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -3,6 +3,8 @@ package triage
 import (
 	"regexp"
 	"strings"
+
+	"github.com/oncebox/oncebox/internal/roles"
 )
 
 // CommandOf is the line for a shell that runs oncebox with these arguments.
@@ -12,6 +14,14 @@ func CommandOf(arguments ...string) string {
 		words = append(words, Quoted(one))
 	}
 	return strings.Join(words, " ")
+}
+
+// CommandOn is [CommandOf] for a store, which may add its schema or database.
+func CommandOn(st *roles.Store, arguments ...string) string {
+	if st.Advising == nil {
+		return CommandOf(arguments...)
+	}
+	return st.Advising.Command(arguments...)
 }
 
 var plainWord = regexp.MustCompile(`^[\w.:/-]+$`)

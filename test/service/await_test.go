@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -93,7 +94,7 @@ func TestAwait_TurnsBackAtItsTimeoutAndKeepsTheLateEvent(t *testing.T) {
 	require.Equal(t, []string{"rejected o1 ."}, m.book(), "a step that has timed out is not compensated")
 	send(m.shop, "news", Approved{"e1", "o1", "ann"})
 	letter := m.forecast("waiting")
-	require.Equal(t, "will stay: too late for its saga", triage.WordsFor(letter).Short)
+	require.Equal(t, "will stay: too late for its saga", repair.WordsFor(letter).Short)
 	require.Equal(t, `step approved of saga "checkout"`, triage.StepOf(letter.Letter))
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/doctor"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -258,7 +259,7 @@ func TestCommand_WhoseLetterWasUndoneCannotBeRedriven(t *testing.T) {
 		require.Equal(t, `depot: 1 dead letter (step reserve of saga "checkout")`, m.needs()[triage.DeadLetters])
 		m.deliver(m.cancel("o1"))
 		m.reaches("o1", store.SagaRolledBack)
-		require.Equal(t, "will stay: its saga has undone the step", triage.WordsFor(m.forecast("depot")).Short)
+		require.Equal(t, "will stay: its saga has undone the step", repair.WordsFor(m.forecast("depot")).Short)
 		require.ErrorIs(t, m.redrive(letter, true), store.ErrClaimTaken)
 	})
 }
@@ -373,7 +374,7 @@ func TestAnswer_ThatRefusesAStepWhichCountsAsDoneIsKept(t *testing.T) {
 	send(m.shop, "answers", done)
 	m.reaches("o1", store.SagaCompleted)
 	m.deliver(reserve)
-	require.Equal(t, "will stay: refused, but marked as done", triage.WordsFor(m.forecast("answering")).Short)
+	require.Equal(t, "will stay: refused, but marked as done", repair.WordsFor(m.forecast("answering")).Short)
 }
 
 func (s *shop[Tx]) resolve(claim dedup.ClaimID, verb store.Verb) {
@@ -530,7 +531,7 @@ func TestAnswer_ThatShowsAnEffectAfterItsUndoingIsUrgentAndNeverRedriven(t *test
 	m.reaches("o1", store.SagaRolledBack)
 	m.deliver(reserve)
 	letter := m.forecast("answering")
-	require.Equal(t, "will stay: took effect after its undoing", triage.WordsFor(letter).Short)
+	require.Equal(t, "will stay: took effect after its undoing", repair.WordsFor(letter).Short)
 	require.ErrorIs(t, m.redrive(letter, true), store.ErrClaimTaken)
 	require.Equal(t, `answering: 1 step that took effect after its undoing (step reserve of saga "checkout")`, m.needs()[triage.LateEffects])
 	facts, err := doctor.GatherStore(t.Context(), m.Store())

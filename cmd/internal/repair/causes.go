@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -86,7 +87,7 @@ type shareView struct {
 	// Next is the command for just these.
 	Next string `json:"next"`
 
-	words triage.Words
+	words repair.Words
 }
 
 func causesCommand() *cobra.Command {
@@ -140,20 +141,14 @@ func viewOfCause(s *cli.Session, cause triage.Cause, holding bool) causeView {
 		Letters: len(cause.Forecasts), FirstAt: cli.Instant(cause.First), LastAt: cli.Instant(cause.Last), Steps: cause.Steps(),
 	}
 	for _, share := range triage.Shares(cause.Forecasts) {
-		verb, why := "list", ""
-		switch share.Prospect {
-		case store.Runs, store.RunsWithSameKeys:
-			verb, why = runAgain(s), ` --why ""`
-		case store.AlreadyDone:
-			verb, why = "drop", ` --why ""`
-		}
-		if books(s, share.Forecasts[0]) {
-			verb, why = "book", ` --why ""`
-		}
 		which := cause.Selection(share.Prospect)
 		which.Holding = holding
-		next := s.Here(triage.CommandOf(append([]string{"dead", verb}, which.Flags()...)...)) + why
-		view.Forecasts = append(view.Forecasts, shareView{share.Prospect, len(share.Forecasts), next, triage.WordsFor(share.Forecasts[0])})
+		action := repair.ForCause(s.Roles(), share.Forecasts[0], repair.Letters{Selection: which}).Action
+		next := s.Here(repair.Line(action))
+		if _, ok := action.(repair.LetterAction); ok {
+			next += ` --why ""`
+		}
+		view.Forecasts = append(view.Forecasts, shareView{share.Prospect, len(share.Forecasts), next, repair.WordsFor(share.Forecasts[0])})
 	}
 	return view
 }

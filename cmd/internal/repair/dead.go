@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"unicode/utf8"
 
@@ -13,6 +14,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/repair"
 	sagaletter "github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
@@ -75,7 +77,7 @@ func letterID(id [16]byte) string { return dedup.ClaimID(id).String() }
 
 // foretold describes what a redrive would do.
 func foretold(one store.Forecast) string {
-	words := triage.WordsFor(one)
+	words := repair.WordsFor(one)
 	if !one.Until.IsZero() {
 		words.Short += ", until " + cli.Instant(one.Until).String()
 	}
@@ -125,29 +127,30 @@ func listLettersCommand() *cobra.Command {
 	which.add(command)
 	command.Flags().IntVar(&limit, "limit", 50, "maximum number of letters to list")
 	command.Flags().BoolVar(&reasons, "reasons", false, "show the error texts, which may reveal message contents")
-	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st letterStore, _ []string) error {
+	return cli.Reads(command, func(ctx context.Context, s *cli.Session, _ letterStore, _ []string) error {
 		if limit < 1 {
 			return cli.WrongUse("--limit is less than 1")
 		}
-		views, more := []letterView{}, false
 		selected, err := which.selection()
 		if err != nil {
 			return err
 		}
-		err = eachLetter(ctx, s, st, selected, min(limit, allLetters-1)+1, func(one store.Forecast) {
-			if more = len(views) == limit; more {
-				return
-			}
+		found, err := repair.ListLetters{Selection: selected}.Find(ctx, s.Roles(), min(limit, math.MaxInt-1)+1)
+		if err == nil && len(found) == 0 {
+			err = s.Knows(ctx, selected.Consumer)
+		}
+		if err != nil {
+			return err
+		}
+		views := []letterView{}
+		for _, one := range found[:min(len(found), limit)] {
 			view := viewOfLetter(one)
 			if reasons {
 				view.Reason = one.Letter.Reason
 			}
 			views = append(views, view)
-		})
-		if err != nil {
-			return err
 		}
-		if more {
+		if len(found) > limit {
 			s.Note("there are more; see --limit")
 		}
 		return s.Print(views, tableOfLetters(views, reasons))
@@ -193,6 +196,7 @@ func showLetterCommand() *cobra.Command {
 			return err
 		}
 		forecast := forecasts[0]
+		next := s.Here(repair.LetterText(repair.ForLetter(s.Roles(), forecast)))
 		view := struct {
 			letterView
 			Metadata []string     `json:"metadata_names"`
@@ -200,7 +204,7 @@ func showLetterCommand() *cobra.Command {
 			Message  *messageView `json:"message,omitempty"`
 			// Next says what to do about it, with the command.
 			Next string `json:"next"`
-		}{viewOfLetter(forecast), append([]string{}, slices.Sorted(maps.Keys(letter.Metadata))...), cli.Size(len(letter.Payload)), nil, afterLetter(s, forecast)}
+		}{viewOfLetter(forecast), append([]string{}, slices.Sorted(maps.Keys(letter.Metadata))...), cli.Size(len(letter.Payload)), nil, next}
 		view.Reason = letter.Reason
 		fields := cli.Table{
 			{"FIELD", "VALUE"},
@@ -232,33 +236,6 @@ func showLetterCommand() *cobra.Command {
 	})
 }
 
-// afterLetter returns the next step for a letter's forecast. The command comes last, for easy copying.
-func afterLetter(s *cli.Session, forecast store.Forecast) string {
-	letter := forecast.Letter
-	id := letterID(letter.ID)
-	redrive, drop := "oncebox dead "+runAgain(s)+" "+id, "oncebox dead drop "+id
-	if books(s, forecast) {
-		return "fix the cause, then: " + s.Here("oncebox dead book "+id+` --why "cause is fixed"`)
-	}
-	if triage.IsMissedBySaga(letter) {
-		return "put the books right by hand, then: " + s.Here(drop+` --why "put right by hand"`)
-	}
-	switch forecast.Prospect {
-	case store.AlreadyDone, store.Undone:
-		return s.Here(drop + ` --why "nothing is left to do"`)
-	case store.KeyTaken:
-		return "have it sent again with a key of its own, then: " + s.Here(drop+` --why "sent again"`)
-	case store.NoKey:
-		return "fix the producer, or Config.Key, then: " + s.Here(redrive+` --why "key is fixed"`)
-	case store.TooOld:
-		return "it may have been handled long ago: look for its effect; if there is none: " + s.Here(redrive+` --as-new --why "has no effect"`)
-	case store.OutcomeUnknown, store.InProgress, store.PartlyDone, store.WindowOver:
-		return "find out whether it has taken effect: " + s.Here("oncebox records show "+letter.ClaimID.String())
-	default:
-		return "fix the cause, then: " + s.Here(redrive+` --why "cause is fixed"`)
-	}
-}
-
 // letterOf returns the latest letter of a claim, and mentions the others.
 func letterOf(ctx context.Context, s *cli.Session, st store.Repairs, claim dedup.ClaimID) (letter store.StoredLetter, err error) {
 	found, err := st.ListLetters(ctx, store.LetterQuery{ClaimID: claim}, 1000)
@@ -270,7 +247,7 @@ func letterOf(ctx context.Context, s *cli.Session, st store.Repairs, claim dedup
 	}
 	letter, err = st.FindLetter(ctx, found[0].ID)
 	if more := len(found) - 1; more > 0 {
-		s.Note("the latest of this claim; for %d more see `%s`", more, s.Here("oncebox dead list --consumer "+triage.Quoted(letter.Consumer.Name)))
+		s.Note("the latest of this claim; for %d more see `%s`", more, s.Here(repair.Line(repair.ListLetters{Selection: triage.Selection{Consumer: letter.Consumer.Name}})))
 	}
 	return letter, err
 }

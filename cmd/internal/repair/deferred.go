@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -27,20 +28,20 @@ func retryDeferredCommand() *cobra.Command {
 			"as usual. Messages that are running, or that a dead letter holds, are left alone.",
 	}
 	command.Flags().StringVar(&consumer, "consumer", "", "the consumer (required)")
-	return cli.Changes(command, func(ctx context.Context, s *cli.Session, st store.DeferralOperator, o cli.Order, args []string) (err error) {
-		order := store.DeferralOrder{Consumer: consumer, Who: o.Who, Why: o.Why, Dry: o.Dry}
+	return cli.Changes(command, func(ctx context.Context, s *cli.Session, _ store.DeferralOperator, o cli.Order, args []string) (err error) {
+		action := repair.RetryDeferred{Order: orderOf(o), Consumer: consumer}
 		if consumer == "" {
 			return cli.WrongUse("--consumer is missing")
 		}
 		if len(args) > 0 {
-			if order.ClaimID, err = dedup.ParseClaimID(args[0]); err != nil || order.ClaimID.IsZero() {
+			if action.Claim, err = dedup.ParseClaimID(args[0]); err != nil || action.Claim.IsZero() {
 				return cli.WrongUse("the argument is not the id of a claim, which is a UUID")
 			}
 		}
 		if err := s.Knows(ctx, consumer); err != nil {
 			return err
 		}
-		count, err := st.RetryDeferred(ctx, order)
+		count, err := planOrDo(o, action.Plan, action.Do)(ctx, s.Roles())
 		if err != nil {
 			return err
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
-	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -30,12 +30,9 @@ func outboxStatusCommand() *cobra.Command {
 			"OLDEST is the age of the oldest unpublished message. SAVED is the time since the relay last saved\n" +
 			"its position. A running relay takes over an unowned bucket within seconds.",
 	}
-	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st store.Operator, _ []string) error {
-		state, err := st.State(ctx)
+	return cli.Reads(command, func(ctx context.Context, s *cli.Session, _ store.Operator, _ []string) error {
+		state, _, err := triage.OutboxOf(ctx, s.Roles())
 		if err != nil {
-			return err
-		}
-		if _, err := triage.CountCalls(ctx, roles.Of(st), &state); err != nil {
 			return err
 		}
 		view, rows := cli.ViewOfOutbox(state), cli.Table{{"BUCKET", "RELAY", "EPOCH", "SAVED", "OLDEST"}}
@@ -89,12 +86,6 @@ func outboxAuditCommand() *cobra.Command {
 	})
 }
 
-// Splitter is a store whose outbox can be separated from that of the database that it was copied from.
-type Splitter interface {
-	// SplitOutbox leaves the messages from before promoted to the old primary. If promoted is zero, the server is asked.
-	SplitOutbox(ctx context.Context, order store.Order, promoted time.Time) error
-}
-
 func resetCommand() *cobra.Command {
 	var split bool
 	var promoted string
@@ -109,49 +100,37 @@ func resetCommand() *cobra.Command {
 	command.Flags().BoolVar(&split, "split", false, "separate a promoted replica from its old primary")
 	command.Flags().StringVar(&promoted, "promoted", "",
 		"when the replica was promoted, as in 2026-01-02T15:04:05Z; needed with --split if it has restarted since")
-	return cli.Changes(command, func(ctx context.Context, s *cli.Session, st store.Operator, o cli.Order, _ []string) error {
+	return cli.Changes(command, func(ctx context.Context, s *cli.Session, _ store.Operator, o cli.Order, _ []string) error {
 		at, err := promotionOf(split, promoted)
 		if err != nil {
 			return err
 		}
-		splitter, err := cli.Role[Splitter](s)
-		if err != nil && split {
-			return err
+		action := repair.ResetOutbox{Order: orderOf(o), Promoted: at}
+		if split {
+			if action.Split, err = cli.Role[repair.Splitter](s); err != nil {
+				return err
+			}
 		}
-		state, err := st.State(ctx)
+		result, err := planOrDo(o, action.Plan, action.Do)(ctx, s.Roles())
 		if err != nil {
 			return err
+		}
+		if split {
+			noteDelayed(s, result.Before.Delayed, result.KeptDelayed)
 		}
 		view := struct {
 			DryRun bool           `json:"dry_run"`
 			Outbox cli.OutboxView `json:"outbox"`
-		}{o.Dry, cli.ViewOfOutbox(state)}
+		}{o.Dry, cli.ViewOfOutbox(result.Before)}
 		if o.Dry {
 			said := fmt.Sprintf("would reset the outbox, with %v of messages", view.Outbox.Bytes)
 			if split {
 				said += "; those from before the promotion would be left to the old primary"
-				noteDelayed(s, state.Delayed, 0)
 			}
-			if state.Relays > 0 {
-				said += "; not yet: " + cli.Agreeing(state.Relays, "relay is alive, stop it first", "relays are alive, stop them first")
+			if view.Outbox.Relays > 0 {
+				said += "; not yet: " + cli.Agreeing(view.Outbox.Relays, "relay is alive, stop it first", "relays are alive, stop them first")
 			}
 			return s.Print(view, said)
-		}
-		because := store.Order{Who: o.Who, Why: o.Why}
-		if split {
-			err = splitter.SplitOutbox(ctx, because, at)
-		} else {
-			err = st.ResetOutbox(ctx, because)
-		}
-		if err != nil {
-			return err
-		}
-		if split {
-			after, err := st.State(ctx)
-			if err != nil {
-				after = state // any may be left
-			}
-			noteDelayed(s, state.Delayed, after.Delayed)
 		}
 		return s.Print(view, "reset; start the relays")
 	})

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -71,12 +71,12 @@ func parkedCommand() *cobra.Command {
 	command.Flags().BoolVar(&dead, "dead", false, "only dead messages")
 	command.Flags().Int64Var(&after, "after", 0, "start after this message number")
 	command.Flags().IntVar(&limit, "limit", 50, "maximum number of messages to list")
-	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st store.Operator, _ []string) error {
+	return cli.Reads(command, func(ctx context.Context, s *cli.Session, _ store.Operator, _ []string) error {
 		if limit < 1 {
 			return cli.WrongUse("--limit is less than 1")
 		}
 		views, more := []ParkedView{}, false
-		err := eachParked(ctx, st, after, dead, func(one store.ParkedMessage) bool {
+		err := repair.ListParked{Dead: dead, After: after}.Each(ctx, s.Roles(), func(one store.ParkedMessage) bool {
 			if more = len(views) == limit; !more {
 				views = append(views, viewOfParked(one))
 			}
@@ -92,35 +92,13 @@ func parkedCommand() *cobra.Command {
 	})
 }
 
-// eachParked visits parked messages by number, until there are no more or visit returns false.
-func eachParked(ctx context.Context, st store.Operator, after int64, dead bool, visit func(store.ParkedMessage) bool) error {
-	const page = 50 // they come with their content, each up to a megabyte or more
-	for {
-		listed, err := st.ListParked(ctx, after, page, dead)
-		if err != nil {
-			return err
-		}
-		for _, one := range listed {
-			if !visit(one) {
-				return nil
-			}
-			after = one.Number
-		}
-		if len(listed) < page {
-			return nil
-		}
-	}
-}
-
 func retryCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use: "retry [number]...", Short: "Retry parked messages now, including dead ones",
 		Long: "Retry parked messages now, including dead ones. Pass their numbers, or --dead for all dead messages.\n" +
 			"Fix the cause of their errors first.",
 	}
-	return parkedOrder(command, parkedVerb{done: "retried", run: func(ctx context.Context, st store.Operator, order store.Order) error {
-		return st.RetryParked(ctx, order)
-	}})
+	return parkedOrder(command, "retried", &repair.ChangeParked{Verb: repair.RetryParked})
 }
 
 func skipCommand() *cobra.Command {
@@ -129,9 +107,7 @@ func skipCommand() *cobra.Command {
 		Long: "Skip dead messages to unblock their ordering keys. Pass their numbers, or --dead for all of them.\n" +
 			"Receivers see a gap. A skipped message is kept and can be retried later, out of order.",
 	}
-	return parkedOrder(command, parkedVerb{done: "skipped", onlyDead: true, run: func(ctx context.Context, st store.Operator, order store.Order) error {
-		return st.SkipParked(ctx, order)
-	}})
+	return parkedOrder(command, "skipped", &repair.ChangeParked{Verb: repair.SkipParked})
 }
 
 func dropCommand() *cobra.Command {
@@ -140,26 +116,21 @@ func dropCommand() *cobra.Command {
 		Long: "Permanently remove parked messages to unblock their ordering keys. Pass their numbers, or --dead for\n" +
 			"all dead messages. They will never be published.",
 	}
-	return parkedOrder(command, parkedVerb{done: "dropped", run: func(ctx context.Context, st store.Operator, order store.Order) error {
-		return st.DropParked(ctx, order)
-	}})
+	return parkedOrder(command, "dropped", &repair.ChangeParked{Verb: repair.DropParked})
 }
 
 func editHeaderCommand() *cobra.Command {
-	var set map[string]string
-	var unset []string
+	action := &repair.ChangeParked{Verb: repair.EditParked}
 	command := &cobra.Command{
 		Use: "edit-header <number>", Short: "Set or remove headers of a parked message, such as one that its broker refuses",
 		Long: "Set or remove headers of a parked message, such as one that its broker refuses. Then run\n" +
 			"`oncebox outbox retry`. The audit trail records the header names, but not their values.",
 		Args: cobra.ExactArgs(1),
 	}
-	command.Flags().StringToStringVar(&set, "set", nil, "header to set, as name=value; may be repeated")
-	command.Flags().StringSliceVar(&unset, "unset", nil, "name of a header to remove; may be repeated")
+	command.Flags().StringToStringVar(&action.Set, "set", nil, "header to set, as name=value; may be repeated")
+	command.Flags().StringSliceVar(&action.Unset, "unset", nil, "name of a header to remove; may be repeated")
 	command.MarkFlagsOneRequired("set", "unset")
-	return parkedOrder(command, parkedVerb{done: "edited", run: func(ctx context.Context, st store.Operator, order store.Order) error {
-		return st.EditHeaders(ctx, order, set, unset)
-	}})
+	return parkedOrder(command, "edited", action)
 }
 
 // orderedView is what became of parked messages.
@@ -170,82 +141,40 @@ type orderedView struct {
 	Refused []int64 `json:"refused"`
 }
 
-// parkedVerb is what can be done to a parked message.
-type parkedVerb struct {
-	done     string
-	onlyDead bool
-	run      func(ctx context.Context, st store.Operator, order store.Order) error
-}
-
-// parkedOrder is a command that does something to parked messages, one by one.
-func parkedOrder(command *cobra.Command, verb parkedVerb) *cobra.Command {
-	allDead := false
-	var expect store.ParkedState
-	command.Flags().StringVar((*string)(&expect), "expect", "", "refuse messages that are not in this state any more: waits, dead or skipped")
+// parkedOrder sets up a command that completes the action from its arguments, and does it.
+func parkedOrder(command *cobra.Command, done string, action *repair.ChangeParked) *cobra.Command {
+	command.Flags().StringVar((*string)(&action.Expect), "expect", "", "refuse messages that are not in this state any more: waits, dead or skipped")
 	if command.Args == nil { // it takes several
-		command.Flags().BoolVar(&allDead, "dead", false, "all dead messages, instead of numbers")
+		command.Flags().BoolVar(&action.AllDead, "dead", false, "all dead messages, instead of numbers")
 	}
-	return cli.Changes(command, func(ctx context.Context, s *cli.Session, st store.Operator, o cli.Order, args []string) error {
-		if allDead == (len(args) > 0) {
+	return cli.Changes(command, func(ctx context.Context, s *cli.Session, _ store.Operator, o cli.Order, args []string) error {
+		if action.AllDead == (len(args) > 0) {
 			return cli.WrongUse("name messages by their numbers, or use --dead; see `oncebox outbox parked`")
 		}
-		if !slices.Contains([]store.ParkedState{"", store.ParkedWaiting, store.ParkedDead, store.ParkedSkipped}, expect) {
+		if !slices.Contains([]store.ParkedState{"", store.ParkedWaiting, store.ParkedDead, store.ParkedSkipped}, action.Expect) {
 			return cli.WrongUse("--expect is waits, dead or skipped")
 		}
-		named, refused, err := parkedNamed(ctx, st, args)
+		action.Order, action.Numbers = orderOf(o), nil
+		for _, text := range args {
+			number, err := strconv.ParseInt(text, 10, 64)
+			if err != nil || number < 1 {
+				return cli.WrongUse("an argument is not the number of a parked message; see `oncebox outbox parked`")
+			}
+			action.Numbers = append(action.Numbers, number)
+		}
+		result, err := planOrDo(o, action.Plan, action.Do)(ctx, s.Roles())
+		if err != nil && !o.Dry && result.Found > 0 {
+			err = fmt.Errorf("after %d of %s: %w", len(result.Changed), cli.Counted(result.Found, "message"), err)
+		}
 		if err != nil {
 			return err
 		}
-		view := orderedView{DryRun: o.Dry, Messages: []ParkedView{}, Refused: refused}
-		for _, one := range named {
-			if verb.onlyDead && one.State != "dead" || expect != "" && one.State != string(expect) {
-				view.Refused = append(view.Refused, one.Number)
-				continue
-			}
-			if !o.Dry {
-				err = verb.run(ctx, st, store.Order{Number: one.Number, Who: o.Who, Why: o.Why, Expect: expect})
-			}
-			switch {
-			case errors.Is(err, store.ErrNotParked): // published meanwhile, or changed by another operator
-				view.Refused = append(view.Refused, one.Number)
-			case err != nil:
-				return fmt.Errorf("after %d of %s: %w", len(view.Messages), cli.Counted(len(named), "message"), err)
-			default:
-				view.Messages = append(view.Messages, one)
-			}
+		view := orderedView{DryRun: o.Dry, Messages: []ParkedView{}, Refused: append([]int64{}, result.Refused...)}
+		for _, one := range result.Changed {
+			view.Messages = append(view.Messages, viewOfParked(one))
 		}
-		return view.print(s, verb.done)
+		return view.print(s, done)
 	})
-}
-
-// parkedNamed looks the messages up: those of the numbers, or all that are dead.
-func parkedNamed(ctx context.Context, st store.Operator, numbers []string) (views []ParkedView, missing []int64, err error) {
-	missing = []int64{}
-	if len(numbers) == 0 {
-		err = eachParked(ctx, st, 0, true, func(one store.ParkedMessage) bool {
-			if !one.Released {
-				views = append(views, viewOfParked(one))
-			}
-			return true
-		})
-		return views, missing, err
-	}
-	for _, text := range numbers {
-		number, err := strconv.ParseInt(text, 10, 64)
-		if err != nil || number < 1 {
-			return nil, nil, cli.WrongUse("an argument is not the number of a parked message; see `oncebox outbox parked`")
-		}
-		listed, err := st.ListParked(ctx, number-1, 1, false)
-		if err != nil {
-			return nil, nil, err
-		}
-		if len(listed) == 0 || listed[0].Number != number {
-			missing = append(missing, number)
-			continue
-		}
-		views = append(views, viewOfParked(listed[0]))
-	}
-	return views, missing, nil
 }
 
 func (v orderedView) print(s *cli.Session, done string) error {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/sagas/ending"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/store"
@@ -20,16 +20,16 @@ func RecordsCommand() *cobra.Command {
 	records := &cobra.Command{Use: "records", Short: "Manage records of leased consumers, whose effects are outside the database"}
 	records.AddCommand(
 		listRecordsCommand(), showRecordCommand(),
-		resolveCommand("complete", store.ResolveCompleted, "Record that an intent has taken effect",
+		resolveCommand(store.ResolveCompleted, "Record that an intent has taken effect",
 			"Duplicates are acked from now on. The handler's database writes are not made: make them yourself."),
-		resolveCommand("fail", store.ResolveFailed, "Record that an intent has failed permanently",
+		resolveCommand(store.ResolveFailed, "Record that an intent has failed permanently",
 			"Duplicates get the failure from now on."),
-		resolveCommand("release", store.ResolveReopened, "Let an intent that has not taken effect run again",
+		resolveCommand(store.ResolveReopened, "Let an intent that has not taken effect run again",
 			"First confirm with the provider that nothing happened. The next delivery runs with the same provider\n"+
 				"keys. If the message is a dead letter, `oncebox dead show` says how to send it again.\n\n"+
 				"Calls that have succeeded stay on record, and are not repeated after their window. All others count as\n"+
 				"never made: if one of them took effect, use `repeat`."),
-		resolveCommand("repeat", store.ResolveRepeated, "Let an intent run again with the same keys, although its outcome is unknown",
+		resolveCommand(store.ResolveRepeated, "Let an intent run again with the same keys, although its outcome is unknown",
 			"Providers recognise the repeated calls. Each provider window still counts from the first call, and\n"+
 				"no call is made after it expires. Other effects of the handler, such as a mail, are repeated. If the\n"+
 				"message is a dead letter, `oncebox dead show` says how to send it again."),
@@ -92,7 +92,7 @@ func viewOfRecord(one store.RecordState) recordView {
 	if view.State == "unresolved" {
 		view.ExpiresAt = cli.Instant{} // kept until it is resolved
 		switch {
-		case isUnbooked(one):
+		case repair.IsUnbooked(one):
 			view.Note = "went through, not booked"
 		case parked.IsSuperseded(one.Reason):
 			view.Note = "stale"
@@ -171,8 +171,8 @@ func showRecordCommand() *cobra.Command {
 		if one.Record.Status != dedup.Completed { // else it is why an earlier run had failed
 			view.Reason = one.Reason
 		}
-		if isUnbooked(one) && runAgain(s) == "redrive" {
-			s.Note("if its message is a dead letter, fix the cause and run `%s`", s.Here("oncebox dead book"))
+		if repair.IsUnbooked(one) && repair.CanBook(s.Roles()) {
+			s.Note("if its message is a dead letter, fix the cause and run `%s`", s.Here(repair.Line(repair.Book{})))
 		}
 		calls := cli.Table{{"PROVIDER", "STEP", "OPERATION", "GENERATION", "OUTCOME", "TIMES", "FIRST", "REFERENCE", "AMOUNT"}}
 		if keys {
@@ -200,21 +200,26 @@ func showRecordCommand() *cobra.Command {
 	})
 }
 
-// findRecord returns a leased record. If id is a transactional claim, the error names the right command.
 func findRecord(ctx context.Context, st store.Repairs, id dedup.ClaimID) (store.RecordState, error) {
 	one, err := st.FindRecord(ctx, id)
+	return one, explainNoRecord(ctx, st, id, err)
+}
+
+// explainNoRecord words [store.ErrNoClaim]. If id is a transactional claim, it names the right command.
+func explainNoRecord(ctx context.Context, st store.Repairs, id dedup.ClaimID, err error) error {
 	if !errors.Is(err, store.ErrNoClaim) {
-		return one, err
+		return err
 	}
 	if _, claimErr := st.FindClaim(ctx, id); claimErr == nil {
-		return one, fmt.Errorf("claim %s is one of the transactional path; see `oncebox claims show %s`", id, id)
+		return fmt.Errorf("claim %s is one of the transactional path; see `%s`", id, repair.Line(repair.ShowClaim{Claim: id}))
 	}
-	return one, fmt.Errorf("record %s: %w: it was never handled, or it was forgotten", id, store.ErrNoClaim)
+	return fmt.Errorf("record %s: %w: it was never handled, or it was forgotten", id, store.ErrNoClaim)
 }
 
 // resolveCommand returns a command that resolves an unknown outcome.
-func resolveCommand(name string, verb store.Verb, short, long string) *cobra.Command {
+func resolveCommand(verb store.Verb, short, long string) *cobra.Command {
 	var seen int64
+	name := repair.Resolve{Verb: verb}.Word()
 	command := &cobra.Command{
 		Use: name + " <claim id>", Short: short, Args: cobra.ExactArgs(1),
 		Long: short + ".\n\n" + long + "\n\n" +
@@ -230,25 +235,15 @@ func resolveCommand(name string, verb store.Verb, short, long string) *cobra.Com
 		if seen < 1 {
 			return cli.WrongUse("--expect-version is missing; see `oncebox records show %s`", id)
 		}
-		one, err := findRecord(ctx, st, id)
+		action := repair.Resolve{Order: orderOf(o), Claim: id, Version: seen, Verb: verb}
+		one, err := action.Plan(ctx, s.Roles())
 		if err != nil {
-			return err
+			return explainNoRecord(ctx, st, id, explainRefusal(one, seen, err))
 		}
-		if err := resolvable(one, seen); err != nil {
-			return err
-		}
-		if verb == store.ResolveRepeated && parked.IsSuperseded(one.Reason) {
-			return fmt.Errorf("record %s: %s; find out what happened, then complete or fail it", id, parked.Superseded)
-		}
-		if _, err := one.Repeatable(); err != nil && verb == store.ResolveRepeated {
-			return fmt.Errorf("record %s: %w; find out what happened, then complete, fail or release it", id, err)
-		}
-		if verb == store.ResolveReopened {
-			noteRelease(s, one)
-		}
+		noteDenied(s, verb, action.Denies(one))
 		if !o.Dry {
-			answered, err := ending.Resolve(ctx, st, one, cli.ResolutionOf(one, verb, o))
-			if errors.Is(err, dedup.ErrLeaseLost) {
+			answered, err := action.Do(ctx, s.Roles())
+			if repair.IsRecordRefusal(err) {
 				return fmt.Errorf("record %s has changed meanwhile; look at it again: %w", id, err)
 			}
 			if err != nil {
@@ -270,19 +265,14 @@ func resolveCommand(name string, verb store.Verb, short, long string) *cobra.Com
 	})
 }
 
-// noteRelease says what a release does to the record's calls; see [store.ProviderCalls].DismissCalls.
-func noteRelease(s *cli.Session, one store.RecordState) {
-	var made, succeeded, unanswered int
-	for _, call := range one.Calls {
-		if call.Generation != one.Record.Generation {
-			continue
+// noteDenied warns of calls that speak against a decision; for a release, see [store.ProviderCalls].DismissCalls.
+func noteDenied(s *cli.Session, verb store.Verb, calls repair.CallCounts) {
+	made, succeeded, unanswered := calls.Made, calls.Succeeded, calls.Unanswered
+	if verb == store.ResolveFailed {
+		if succeeded > 0 {
+			s.Note("%d of this record's %d calls succeeded; recording a failure does not undo those", succeeded, made)
 		}
-		made++
-		if !call.Fate().Settled() {
-			unanswered++
-		} else if !call.Fate().Harmless() {
-			succeeded++
-		}
+		return
 	}
 	if succeeded > 0 {
 		s.Note("%d of this record's %d calls succeeded; a release keeps those on record, so they are not repeated after their window", succeeded, made)
@@ -292,20 +282,25 @@ func noteRelease(s *cli.Session, one store.RecordState) {
 	}
 }
 
-// resolvable returns an error if the record cannot be resolved.
-func resolvable(one store.RecordState, seen int64) error {
+// explainRefusal words an error of [repair.Resolve.Plan].
+func explainRefusal(one store.RecordState, seen int64, err error) error {
 	record := one.Record
 	switch state := cli.StateOf(one); {
-	case record.LockVersion != seen:
+	case errors.Is(err, repair.ErrOtherVersion):
 		return fmt.Errorf("record %s is at version %d, not %d: it has changed since you looked; look again", one.ClaimID, record.LockVersion, seen)
+	case errors.Is(err, repair.ErrSuperseded):
+		return fmt.Errorf("record %s: %w; find out what happened, then complete or fail it", one.ClaimID, err)
+	case errors.Is(err, store.ErrNotRepeatable):
+		return fmt.Errorf("record %s: %w; find out what happened, then complete, fail or release it", one.ClaimID, err)
+	case !errors.Is(err, repair.ErrNotUnresolved):
+		return err
 	case state == "owned":
 		left := record.LockedUntil.Sub(one.Now)
 		return fmt.Errorf("record %s has an owner that lives: its lease lasts until %v, for %v more, unless it is extended",
 			one.ClaimID, cli.Instant(record.LockedUntil), cli.Age(left))
 	case state == "released":
 		return fmt.Errorf("record %s waits for its next delivery, which will run it", one.ClaimID)
-	case state != "unresolved":
+	default:
 		return fmt.Errorf("record %s is %s: its outcome is known", one.ClaimID, state)
 	}
-	return nil
 }

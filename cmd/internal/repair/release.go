@@ -1,16 +1,13 @@
 package repair
 
 import (
-	"context"
-	"fmt"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/cmd/internal/relay"
-	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -21,7 +18,8 @@ type releaseStore interface {
 	store.Releasing
 }
 
-const afterRelease = "`oncebox dead drop --consumer NAME --forecast done` removes the letters that have taken effect"
+var afterRelease = "`" + repair.Line(repair.Drop{Letters: repair.Letters{Selection: triage.Selection{Consumer: "NAME", Prospect: store.AlreadyDone}}}) +
+	"` removes the letters that have taken effect"
 
 func releaseCommand() *cobra.Command {
 	var asNew, send bool
@@ -46,13 +44,12 @@ func releaseCommand() *cobra.Command {
 	command.Flags().BoolVar(&asNew, "as-new", false, "release intents even if they have taken effect, or may have")
 	command.Flags().BoolVar(&send, "send", false, "also publish the messages")
 	sender := relay.NewSender(command)
-	ready := func(context.Context, *cli.Session, releaseStore, [][16]byte) error { return nil }
-	run := lettersOrder(command, "released", new(redriving), ready, func(ctx context.Context, st releaseStore, asked store.LetterOrder, dry bool) (time.Duration, error) {
-		order := store.RedriveOrder{LetterOrder: asked, AsNew: asNew, Dry: dry}
+	run := lettersOrder[releaseStore](command, "released", func(by repair.Order, which repair.Letters) repair.LetterAction {
+		action := repair.Release{Order: by, Letters: which, AsNew: asNew}
 		if send {
-			return 0, releaseAndSend(ctx, st, order, sender)
+			action.Sender = sender
 		}
-		return 0, st.ReleaseLetter(ctx, order)
+		return action
 	}).RunE
 	command.RunE = func(command *cobra.Command, args []string) error {
 		if !send && slices.ContainsFunc([]string{"kafka", "nats", "amqp"}, command.Flags().Changed) {
@@ -62,35 +59,4 @@ func releaseCommand() *cobra.Command {
 		return run(command, args)
 	}
 	return command
-}
-
-// releaseAndSend releases nothing while the broker is out of reach. If it ends in between, it can be repeated.
-func releaseAndSend(ctx context.Context, st releaseStore, order store.RedriveOrder, sender *relay.Sender) error {
-	letter, err := st.FindLetter(ctx, order.Letter)
-	if err != nil {
-		return err
-	}
-	now, err := st.Now(ctx)
-	if err != nil {
-		return err
-	}
-	send, err := sender.Prepare(ctx, letter, now)
-	if err != nil {
-		return err
-	}
-	if err := st.ReleaseLetter(ctx, order); err != nil || order.Dry {
-		return err
-	}
-	if err := send(); err != nil {
-		return fmt.Errorf("letter %s is released, but the broker has not confirmed its message: %w", letterID(order.Letter), err)
-	}
-	return nil
-}
-
-// runAgain returns the subcommand of `oncebox dead` that lets a letter's intent run again on the session's store.
-func runAgain(s *cli.Session) string {
-	if triage.Releases(roles.Of(s.Roles())) {
-		return "release"
-	}
-	return "redrive"
 }

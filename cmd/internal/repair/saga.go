@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
 )
@@ -279,7 +280,7 @@ func printSaga(s *cli.Session, choices saga.Choices, unknown error, log []store.
 			choice := viewOfChoice(verb, choices)
 			view.Choices = append(view.Choices, choice)
 			if choice.To != nil {
-				can = append(can, []any{"oncebox saga " + choice.Command, choice.To})
+				can = append(can, []any{repair.Name(repair.DecideSagas{Verb: verb.name}), choice.To})
 			}
 		}
 		parts = append(parts, "", can)
@@ -295,33 +296,29 @@ func printSaga(s *cli.Session, choices saga.Choices, unknown error, log []store.
 }
 
 func viewOfChoice(verb sagaVerb, choices saga.Choices) sagaChoice {
-	choice := verb.of(choices)
+	choice := verb.name.Choice(choices)
 	if choice.Err != nil {
-		return sagaChoice{Command: verb.name, Refused: choice.Err.Error()}
+		return sagaChoice{Command: string(verb.name), Refused: choice.Err.Error()}
 	}
 	to := viewOfState(choice.State)
-	return sagaChoice{Command: verb.name, To: &to}
+	return sagaChoice{Command: string(verb.name), To: &to}
 }
 
 // sagaVerb is what can be decided about an instance.
 type sagaVerb struct {
-	name, short, long string
-	of                func(saga.Choices) saga.Choice
-	do                func(o *saga.Operator, ctx context.Context, id dedup.ClaimID, who, why string) error
+	name        repair.SagaVerb
+	short, long string
 }
 
 var sagaVerbs = []sagaVerb{{
-	name: "retry", short: "Retry the current step of instances that are parked, or pause after a failure",
+	name: repair.RetrySaga, short: "Retry the current step of instances that are parked, or pause after a failure",
 	long: "A permanent failure gets a new provider key; any other keeps its key. An instance whose step is\nrunning, or that awaits an answer, is refused. One that is partly done makes no call, and is parked again.",
-	of:   func(c saga.Choices) saga.Choice { return c.Retry }, do: (*saga.Operator).Retry,
 }, {
-	name: "turn-back", short: "Compensate what parked or running instances have done so far",
+	name: repair.TurnSagaBack, short: "Compensate what parked or running instances have done so far",
 	long: "A step that may be in progress is checked first. An instance past its pivot can't be turned back.",
-	of:   func(c saga.Choices) saga.Choice { return c.TurnBack }, do: (*saga.Operator).TurnBack,
 }, {
-	name: "mark-done", short: "Let parked instances continue as if their step, or its compensation, had succeeded",
+	name: repair.MarkStepDone, short: "Let parked instances continue as if their step, or its compensation, had succeeded",
 	long: "Use it after doing the work by hand. The saga's data is not changed.",
-	of:   func(c saga.Choices) saga.Choice { return c.MarkDone }, do: (*saga.Operator).MarkDone,
 }}
 
 type sagaMove struct {
@@ -333,7 +330,7 @@ type sagaMove struct {
 // decideCommand returns a command that applies verb to each instance. One refusal does not stop the others.
 func decideCommand(verb sagaVerb) *cobra.Command {
 	command := &cobra.Command{
-		Use: verb.name + " <instance>...", Short: verb.short,
+		Use: string(verb.name) + " <instance>...", Short: verb.short,
 		Long: verb.short + ".\n\n" + verb.long + "\n\nA runner then continues the instances. The command uses the rules that runners have stored.",
 	}
 	var revisions []int64
@@ -344,11 +341,11 @@ func decideCommand(verb sagaVerb) *cobra.Command {
 		}
 		return cobra.MinimumNArgs(1)(command, args)
 	}
-	if verb.name != "mark-done" {
+	if verb.name != repair.MarkStepDone {
 		command.Flags().BoolVar(&restored, "restored", false, "all instances that a restore has parked, once it has ended")
 	}
 	command.Flags().Int64SliceVar(&revisions, "expect-revision", nil, "refuse instances that have changed: one revision per instance, from 'oncebox saga show'")
-	return cli.Changes(command, func(ctx context.Context, s *cli.Session, st store.Sagas, o cli.Order, args []string) error {
+	return cli.Changes(command, func(ctx context.Context, s *cli.Session, _ store.Sagas, o cli.Order, args []string) error {
 		if len(revisions) > 0 && len(revisions) != len(args) {
 			return cli.WrongUse("--expect-revision takes one revision for each instance, joined by commas")
 		}
@@ -365,30 +362,13 @@ func decideCommand(verb sagaVerb) *cobra.Command {
 				return err
 			}
 		}
-		operator := saga.NewOperator(st)
-		moves, rows := []sagaMove{}, cli.Table{{"INSTANCE", "FROM", "TO"}}
-		var refused []error
-		for i, id := range ids {
-			choices, err := operator.Choices(ctx, id)
-			choice := verb.of(choices)
-			if len(revisions) > 0 {
-				if operator = operator.Expecting(revisions[i]); choices.Now.Version != revisions[i] {
-					choice.Err = store.ErrSagaMoved
-				}
-			}
-			if err == nil && choice.Err != nil {
-				err = fmt.Errorf("saga %s: %w", id, choice.Err)
-			}
-			if err == nil && !o.Dry {
-				err = verb.do(operator, ctx, id, o.Who, o.Why)
-			}
-			if err != nil {
-				refused = append(refused, err)
-				continue
-			}
-			move := sagaMove{id.String(), viewOfState(choices.Now.SagaState), viewOfState(choice.State)}
-			moves, rows = append(moves, move), append(rows, []any{move.Instance, move.From, move.To})
+		action := repair.DecideSagas{Order: orderOf(o), Verb: verb.name, Instances: ids, Revisions: revisions}
+		moves, refused := planOrDo(o, action.Plan, action.Do)(ctx, s.Roles())
+		views, rows := []sagaMove{}, cli.Table{{"INSTANCE", "FROM", "TO"}}
+		for _, one := range moves {
+			view := sagaMove{one.Instance.String(), viewOfState(one.From), viewOfState(one.To)}
+			views, rows = append(views, view), append(rows, []any{view.Instance, view.From, view.To})
 		}
-		return errors.Join(append([]error{s.Print(moves, rows)}, refused...)...)
+		return errors.Join(s.Print(views, rows), refused)
 	})
 }

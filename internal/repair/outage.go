@@ -101,5 +101,5 @@ var plainCauses = map[string]string{
 	"server was away":                     "server unavailable",
 }
 
-// plainCause returns a cause as it is printed for people.
-func plainCause(cause string) string { return cmp.Or(plainCauses[cause], cause) }
+// PlainCause returns the Cause of an [Outage] as it is printed for people.
+func PlainCause(cause string) string { return cmp.Or(plainCauses[cause], cause) }

@@ -71,6 +71,6 @@ func TestOutage_PlainWordsAreForCausesThatExist(t *testing.T) {
 		require.Contains(t, causes, cause)
 	}
 	for _, cause := range causes {
-		require.NotContains(t, plainCause(cause), "away")
+		require.NotContains(t, PlainCause(cause), "away")
 	}
 }

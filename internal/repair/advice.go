@@ -1,0 +1,45 @@
+package repair
+
+import (
+	"strings"
+
+	"github.com/oncebox/oncebox/internal/triage"
+)
+
+// Advice is an action that we recommend, provided that its premise is true. The action's Order is left to the operator.
+type Advice struct {
+	If     Premise
+	Action Action
+}
+
+// Premise is what a person must do or know before an action, since no store can tell. The empty one always holds.
+type Premise string
+
+// The premises.
+const (
+	IfCauseFixed     Premise = "the cause of the failure is fixed"
+	IfKeyFixed       Premise = "the consumer now finds a key in the message"
+	IfSentAgain      Premise = "the producer has sent the message again, with a key of its own"
+	IfBookedByHand   Premise = "the books are put right by hand"
+	IfNoEffect       Premise = "the intent is known to have had no effect"
+	IfOutcomeUnknown Premise = "nobody can tell whether the intent has taken effect"
+	IfGapHarmless    Premise = "later messages may pass this one"
+	IfGivenUp        Premise = "the intent is given up"
+)
+
+// Line returns the line for a shell that does an action.
+func Line(action Action) string { return triage.CommandOf(action.Arguments()...) }
+
+// Name returns the command of an action without its arguments, for use in a sentence.
+func Name(action Action) string {
+	arguments := action.Arguments()
+	return triage.CommandOf(arguments[:nameLength(arguments)]...)
+}
+
+// nameLength counts the words before the first flag, up to the two of a subcommand.
+func nameLength(arguments []string) int {
+	if len(arguments) < 2 || strings.HasPrefix(arguments[1], "-") {
+		return 1
+	}
+	return 2
+}

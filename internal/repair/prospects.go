@@ -1,0 +1,132 @@
+package repair
+
+import (
+	"fmt"
+
+	"github.com/oncebox/oncebox/internal/roles"
+	sagaletter "github.com/oncebox/oncebox/internal/sagas/letter"
+	"github.com/oncebox/oncebox/internal/stored/parked"
+	"github.com/oncebox/oncebox/internal/triage"
+	"github.com/oncebox/oncebox/store"
+)
+
+// ForLetter returns the next step for a dead letter, by its forecast.
+func ForLetter(st *roles.Store, one store.Forecast) Advice {
+	return forLetters(st, one, Letters{IDs: [][16]byte{one.Letter.ID}})
+}
+
+// forLetters returns the next step for letters that are like this one.
+func forLetters(st *roles.Store, one store.Forecast, which Letters) Advice {
+	if waitsForBooking(one) && CanBook(st) {
+		return Advice{IfCauseFixed, Book{Letters: which}}
+	}
+	if triage.IsMissedBySaga(one.Letter) {
+		return Advice{IfBookedByHand, Drop{Letters: which}}
+	}
+	switch one.Prospect {
+	case store.AlreadyDone, store.Undone:
+		return Advice{Action: Drop{Letters: which}}
+	case store.KeyTaken:
+		return Advice{IfSentAgain, Drop{Letters: which}}
+	case store.NoKey:
+		return Advice{IfKeyFixed, runAgain(st, which, false)}
+	case store.TooOld:
+		return Advice{IfNoEffect, runAgain(st, which, true)}
+	case store.OutcomeUnknown, store.InProgress, store.PartlyDone, store.WindowOver:
+		return Advice{Action: ShowRecord{one.Letter.ClaimID}}
+	default:
+		return Advice{IfCauseFixed, runAgain(st, which, false)}
+	}
+}
+
+// ForCause returns the next step for letters of one cause and forecast, of which first is one. It is [ListLetters] if each
+// must be judged by itself.
+func ForCause(st *roles.Store, first store.Forecast, which Letters) Advice {
+	advice := forLetters(st, first, which)
+	if first.Prospect == store.AlreadyDone || advice.If == IfCauseFixed && first.Prospect != store.Unsendable {
+		return advice
+	}
+	return Advice{Action: ListLetters{which.Selection}}
+}
+
+// LetterActions returns all that can be done with letters that are like this one, whether it is advisable or not.
+func LetterActions(st *roles.Store, one store.Forecast, which Letters) []LetterAction {
+	drop := Drop{Letters: which}
+	switch {
+	case one.Prospect.Sent():
+		return []LetterAction{runAgain(st, which, false), drop}
+	case one.Prospect.OnlyAsNew():
+		return []LetterAction{drop, runAgain(st, which, true)}
+	case waitsForBooking(one) && CanBook(st):
+		return []LetterAction{Book{Letters: which}, drop}
+	}
+	return []LetterAction{drop}
+}
+
+// LetterText words the advice of [ForLetter]. The command comes last, for easy copying, and suggests a reason.
+func LetterText(advice Advice) string {
+	if _, ok := advice.Action.(ShowRecord); ok {
+		return "find out whether it has taken effect: " + Line(advice.Action)
+	}
+	text := map[Premise]struct{ first, why string }{
+		"":             {"", "nothing is left to do"},
+		IfCauseFixed:   {"fix the cause, then: ", "cause is fixed"},
+		IfKeyFixed:     {"fix the producer, or Config.Key, then: ", "key is fixed"},
+		IfSentAgain:    {"have it sent again with a key of its own, then: ", "sent again"},
+		IfBookedByHand: {"put the books right by hand, then: ", "put right by hand"},
+		IfNoEffect:     {"it may have been handled long ago: look for its effect; if there is none: ", "has no effect"},
+	}[advice.If]
+	return fmt.Sprintf("%s%s --why %q", text.first, Line(advice.Action), text.why)
+}
+
+func waitsForBooking(one store.Forecast) bool {
+	return one.Prospect == store.OutcomeUnknown && parked.IsUnbooked(one.Letter.Reason)
+}
+
+// Words describes a prospect, in wording that fits one letter or many.
+type Words struct {
+	// Short follows a number: "365 will run".
+	Short string
+	// Why explains the prospect and the next step, in full sentences.
+	Why string
+}
+
+var prospectWords = map[store.Prospect]Words{
+	store.Runs:             {"will run", "Nothing has taken effect yet."},
+	store.RunsWithSameKeys: {"will run with the same provider keys", "The provider recognises the earlier call, and does not charge again."},
+	store.WindowOver:       {"will come back as unknown", "The provider may have forgotten the earlier call, so it is not made again."},
+	store.NoKey:            {"will come back without a key", "The consumer could not read it, or found no key. Fix the consumer first, or have the producer resend it."},
+	store.AlreadyDone:      {"will stay: already done", "Another message or an operator has completed it, or a compensation has cancelled it. It can be dropped."},
+	store.PartlyDone:       {"will stay: could charge twice", "A call to a provider may have taken effect, and a new run has new keys. Check with the provider first."},
+	store.TooOld:           {"will stay: too old to tell", "Its claim may have been swept. First check whether the effect exists."},
+	store.InProgress:       {"will stay: in progress", "A worker holds the lease. Look again when it has ended."},
+	store.OutcomeUnknown:   {"will stay: outcome unknown", "It may have taken effect. Resolve the record first."},
+	store.KeyTaken:         {"will stay: key is taken", "The key belongs to another message. If this one is another operation, have it sent with a new key. If it is a retry, a new key would repeat the effect. Then drop it."},
+	store.Undone:           {"will stay: compensated", "A compensation relies on the failure, and would not run a second time."},
+	store.Unsendable:       {"will stay: can't be sent", "The outbox refuses the message: it has no topic, or is too large. `" + Line(DryRun{Redrive{}}) + "` says why; `--to` names a topic, and `--max-message-bytes` raises the limit."},
+	store.Gone:             {"gone", "Another operator has redriven or dropped it."},
+}
+
+// WordsOf returns the description of a prospect.
+func WordsOf(prospect store.Prospect) Words { return prospectWords[prospect] }
+
+// WordsFor is [WordsOf] for a letter, whose reason may say more about an unresolved record or a saga.
+func WordsFor(one store.Forecast) Words {
+	switch {
+	case waitsForBooking(one):
+		return Words{"will stay: went through, not booked", "The payment or other call has succeeded, and its writes have failed. Fix the cause, then book it within the provider's window."}
+	case one.Prospect == store.OutcomeUnknown && parked.IsSuperseded(one.Letter.Reason):
+		return Words{"will stay: a later version was applied", "It may have taken effect, and can't run again. Check with the provider, then complete or fail the record."}
+	case triage.IsLateEffect(one.Letter):
+		return Words{"will stay: took effect after its undoing", "The saga has turned back from this step, and its effect may still stand. Look at the receiver, undo by hand what is left, and then drop the letter."}
+	case sagaletter.Says(one.Letter.Reason, sagaletter.ErrRefusedAfterAll):
+		return Words{"will stay: refused, but marked as done", "The saga has gone on without this step's effect. Do the step by hand, or undo the others, and then drop the letter."}
+	case sagaletter.Says(one.Letter.Reason, sagaletter.ErrLateEvent):
+		return Words{"will stay: too late for its saga", "The instance has timed out, turned back or had another such event. See whether what the event reports must be undone, and then drop the letter."}
+	case sagaletter.Says(one.Letter.Reason, sagaletter.ErrNeedless):
+		return Words{"will stay: no longer awaited", "The saga has gone on without this answer, and has lost nothing by that. It can be dropped."}
+	case one.Prospect == store.Undone && triage.StepOf(one.Letter) != "":
+		return Words{"will stay: its saga has undone the step", "The compensation has come, so the command must not run. It can be dropped."}
+	}
+	return WordsOf(one.Prospect)
+}
