@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/oncebox/oncebox/internal/triage"
 )
 
 // Remark is a sentence for an operator, which may name actions.
@@ -60,9 +58,7 @@ func (e *RefusedError) Text(line func(Action) string) string {
 	return strings.Join(lines, "\n")
 }
 
-func (e *RefusedError) Error() string {
-	return e.Text(func(action Action) string { return triage.CommandOf(action.Arguments()...) })
-}
+func (e *RefusedError) Error() string { return e.Text(Line) }
 
 // Unwrap returns the store's error behind the refusal, or nil.
 func (e *RefusedError) Unwrap() error { return e.cause }

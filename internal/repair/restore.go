@@ -1,5 +1,17 @@
 package repair
 
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/triage"
+	"github.com/oncebox/oncebox/store"
+)
+
 // BeginRestore declares that the database was restored from a backup. Outside effects with an earlier cause then wait for an operator.
 // Do it before the services start. It can't be undone.
 type BeginRestore struct{ Order }
@@ -7,8 +19,160 @@ type BeginRestore struct{ Order }
 // Arguments implements [Action].
 func (BeginRestore) Arguments() []string { return []string{"restore", "begin"} }
 
+// RestoreBegun is the result of [BeginRestore].
+type RestoreBegun struct {
+	// Leased are the consumers that have had work, and are known to be leased. Each gets an entry in the audit trail.
+	Leased []string
+	// OutboxReset means that the outbox has come from another cluster, and was reset.
+	OutboxReset bool
+	// Next is due once the services have replayed the messages.
+	Next EndRestore
+}
+
+// Plan changes nothing, and does not look at the outbox.
+func (BeginRestore) Plan(ctx context.Context, st *roles.Store) (begun RestoreBegun, err error) {
+	if err := cmp.Or(needRole(st.Clock), needRole(st.Contracts), needRole(st.Repairs), needRole(st.Watched)); err != nil {
+		return begun, err
+	}
+	leased, err := leasedByName(ctx, st)
+	if err != nil {
+		return begun, err
+	}
+	overview, err := st.Watched.Overview(ctx)
+	for _, one := range overview.Consumers {
+		if leased[one.Name] && !one.Shadow {
+			begun.Leased = append(begun.Leased, one.Name)
+		}
+	}
+	return begun, err
+}
+
+// Do may wait a minute for the leases of the backup's relays. After an error, repeat it.
+func (a BeginRestore) Do(ctx context.Context, st *roles.Store) (RestoreBegun, error) {
+	begun, err := a.Plan(ctx, st)
+	if err != nil {
+		return begun, err
+	}
+	if begun.OutboxReset, err = resetCopiedOutbox(ctx, st, a.Order); err != nil {
+		return begun, err
+	}
+	now, err := st.Clock.Now(ctx)
+	if err != nil {
+		return begun, err
+	}
+	if err := whole.Declare(ctx, st.Contracts, now, true); err != nil {
+		return begun, err
+	}
+	for _, name := range begun.Leased { // for the audit trail, and for processes of earlier releases
+		if err := st.Repairs.Distrust(ctx, store.DistrustOrder{Consumer: name, Until: now, Who: a.Who, Why: a.Why}); err != nil {
+			return begun, err
+		}
+	}
+	return begun, nil
+}
+
+// leasePatience outlasts the leases that the relays of the backup seem to hold.
+const leasePatience = time.Minute
+
+// resetCopiedOutbox resets an outbox that relays would refuse.
+func resetCopiedOutbox(ctx context.Context, st *roles.Store, o Order) (reset bool, err error) {
+	outbox := st.Operator
+	if outbox == nil || st.Restorable == nil {
+		return false, nil
+	}
+	if copied, err := st.Restorable.Restored(ctx); err != nil || !copied {
+		return false, err
+	}
+	for end := time.Now().Add(leasePatience); time.Now().Before(end); {
+		if state, err := outbox.State(ctx); err != nil || state.Relays == 0 || !deadline.Sleep(ctx, time.Second) {
+			break // the reset says what is wrong
+		}
+	}
+	err = outbox.ResetOutbox(ctx, store.Order{Who: o.Who, Why: o.Why})
+	return err == nil, err
+}
+
 // EndRestore declares that the replay has caught up. If a service has only suspected a restore, it declares that nothing was lost.
 type EndRestore struct{ Order }
 
 // Arguments implements [Action].
 func (EndRestore) Arguments() []string { return []string{"restore", "end"} }
+
+// RestoreEnded is the result of [EndRestore].
+type RestoreEnded struct {
+	// OnlySuspected means that no restore was under way. The other fields are then zero.
+	OnlySuspected bool
+	Began         time.Time
+	// Delayed counts the delayed messages that the restore has held.
+	Delayed int64
+	Replays []Replay
+}
+
+// Replay says how far a consumer has come.
+type Replay struct {
+	Consumer string
+	// Reached is the time of the consumer's latest message, and Seen when a process has reported that.
+	Reached, Seen time.Time
+}
+
+// Plan returns how far the replay has come, or [whole.ErrNotOpen].
+func (EndRestore) Plan(ctx context.Context, st *roles.Store) (RestoreEnded, error) {
+	if err := cmp.Or(needRole(st.Clock), needRole(st.Contracts), needRole(st.StateReader), needRole(st.Watched)); err != nil {
+		return RestoreEnded{}, err
+	}
+	var facts triage.Facts
+	err := facts.FindRestore(ctx, st)
+	restore := facts.Restore
+	switch {
+	case err != nil:
+		return RestoreEnded{}, err
+	case !restore.Open && restore.Sign == "":
+		return RestoreEnded{}, whole.ErrNotOpen
+	case !restore.Open:
+		return RestoreEnded{OnlySuspected: true}, nil
+	}
+	state, err := st.StateReader.State(ctx)
+	if err != nil {
+		return RestoreEnded{}, err
+	}
+	ended := RestoreEnded{Began: restore.Until, Delayed: state.Delayed}
+	overview, err := st.Watched.Overview(ctx)
+	for _, one := range overview.Consumers {
+		if !one.Shadow && !one.SeenAt.IsZero() {
+			ended.Replays = append(ended.Replays, Replay{Consumer: one.Name, Reached: one.SeenAt.Add(-one.Behind), Seen: one.SeenAt})
+		}
+	}
+	return ended, err
+}
+
+// Do lets all that was held go on. It returns the errors of Plan.
+func (a EndRestore) Do(ctx context.Context, st *roles.Store) (RestoreEnded, error) {
+	ended, err := a.Plan(ctx, st)
+	if err == nil && !ended.OnlySuspected {
+		err = moveDue(ctx, st)
+	}
+	if err != nil {
+		return ended, err
+	}
+	now, err := st.Clock.Now(ctx)
+	if err != nil {
+		return ended, err
+	}
+	return ended, whole.End(ctx, st.Contracts, now)
+}
+
+// movedAtOnce keeps each transaction short.
+const movedAtOnce = 1000
+
+// moveDue puts the delayed messages that are due into the outbox. A relay takes them for old only if they are there in time.
+func moveDue(ctx context.Context, st *roles.Store) error {
+	outbox := st.Outbox
+	for more := outbox != nil && whole.CanHold(st); more; {
+		moved, err := outbox.MoveDue(ctx, movedAtOnce)
+		if err != nil {
+			return err
+		}
+		more = moved > 0
+	}
+	return nil
+}

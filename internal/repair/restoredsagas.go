@@ -1,5 +1,22 @@
 package repair
 
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/sagas/letter"
+	"github.com/oncebox/oncebox/internal/stored/parked"
+	"github.com/oncebox/oncebox/internal/triage"
+	"github.com/oncebox/oncebox/store"
+)
+
 // DecideRestoredSagas retries all instances that a restore has parked, once that restore has ended.
 type DecideRestoredSagas struct {
 	Order
@@ -9,8 +26,113 @@ type DecideRestoredSagas struct {
 
 // Arguments implements [Action].
 func (a DecideRestoredSagas) Arguments() []string {
+	return []string{"saga", string(a.verb()), "--restored"}
+}
+
+func (a DecideRestoredSagas) verb() SagaVerb {
 	if a.TurnBack {
-		return []string{"saga", "turn-back", "--restored"}
+		return TurnSagaBack
 	}
-	return []string{"saga", "retry", "--restored"}
+	return RetrySaga
+}
+
+// answerWithin lets an answer that has come early try again a few times.
+const answerWithin = 4 * whole.LongestEarlyPause
+
+// releasedWithin is how long released messages are waited for.
+const releasedWithin = time.Minute
+
+// RestoredSagas is the plan of [DecideRestoredSagas].
+type RestoredSagas struct {
+	// Decision names the instances, with their revisions.
+	Decision DecideSagas
+	// LeftOut counts the instances whose command or answer is a dead letter. Next shows those letters.
+	LeftOut int
+	Next    ListCauses
+}
+
+// Do returns the errors of Plan and of [DecideSagas.Do].
+func (a DecideRestoredSagas) Do(ctx context.Context, st *roles.Store) ([]SagaMove, error) {
+	plan, err := a.Plan(ctx, st)
+	if err != nil {
+		return nil, err
+	}
+	return plan.Decision.Do(ctx, st)
+}
+
+// Plan leaves out the instances whose command or answer is known to be on its way, since the receiver might not recognise a second
+// command. It may wait more than a minute for those. While the restore is open, or released messages wait, it returns a [RefusedError].
+func (a DecideRestoredSagas) Plan(ctx context.Context, st *roles.Store) (RestoredSagas, error) {
+	plan := RestoredSagas{Decision: DecideSagas{Order: a.Order, Verb: a.verb()}}
+	err := cmp.Or(needRole(st.DeferralReader), needRole(st.Forecasting), needRole(st.Repairs), needRole(st.Sagas), needRole(st.Watched))
+	if err != nil {
+		return plan, err
+	}
+	restore, err := whole.Load(ctx, st)
+	if err != nil {
+		return plan, err
+	}
+	if restore.Open {
+		return plan, refusedWith(remarkf("answers may still be replayed: run `%v` first", EndRestore{}))
+	}
+	all, err := settledSagas(ctx, st)
+	if err != nil {
+		return plan, err
+	}
+	hasLetter := make(map[letter.Step]bool)
+	err = triage.Selection{}.Each(ctx, triage.LettersOf(st), math.MaxInt, func(one store.Forecast) {
+		if step, ok := letter.StepOf(one.Letter.Reason); ok {
+			hasLetter[letter.Step{Instance: step.Instance, Name: step.Name, Undoing: step.Undoing}] = true
+		}
+	})
+	if err != nil {
+		return plan, err
+	}
+	for _, one := range all {
+		if hasLetter[letter.Step{Instance: one.ID, Name: one.Step, Undoing: one.Undoing}] {
+			plan.LeftOut++
+			continue
+		}
+		plan.Decision.Instances = append(plan.Decision.Instances, one.ID)
+		plan.Decision.Revisions = append(plan.Decision.Revisions, one.Version)
+	}
+	return plan, nil
+}
+
+// settledSagas is triage.ParkedByRestore without the instances that an answer moves on. It waits for those.
+func settledSagas(ctx context.Context, st *roles.Store) ([]store.Saga, error) {
+	all, err := triage.ParkedByRestore(ctx, st)
+	if err != nil || !slices.ContainsFunc(all, func(one store.Saga) bool { return one.Awaiting }) {
+		return all, err
+	}
+	versions := make(map[dedup.ClaimID]int64)
+	for _, one := range all {
+		versions[one.ID] = one.Version
+	}
+	for end := time.Now().Add(releasedWithin); ; deadline.Sleep(ctx, time.Second) {
+		if busy, err := runsReleased(ctx, st); err != nil {
+			return nil, err
+		} else if !busy {
+			break
+		} else if time.Now().After(end) {
+			return nil, refusedWith(remarkf("released messages have not run yet, and may be commands of these sagas: see `%v`", Inspect{View: "deferred list"}))
+		}
+	}
+	deadline.Sleep(ctx, answerWithin)
+	all, err = triage.ParkedByRestore(ctx, st)
+	return slices.DeleteFunc(all, func(one store.Saga) bool { return versions[one.ID] != one.Version }), err
+}
+
+// runsReleased reports whether the message of an unfinished record waits in the store, as it does after a redrive.
+func runsReleased(ctx context.Context, st *roles.Store) (bool, error) {
+	const most = 1000
+	records, err := st.Repairs.ListRecords(ctx, store.RecordQuery{Which: store.ChooseProcessing}, most)
+	for i := 0; i < len(records) && err == nil; i++ {
+		var deferred []store.DeferredState
+		deferred, err = st.DeferralReader.FindDeferred(ctx, records[i].ClaimID)
+		if len(deferred) > 0 && (records[i].Record.Released && records[i].Attempts == 0 || parked.IsRestored(records[i].Reason)) {
+			return true, nil
+		}
+	}
+	return false, err
 }
