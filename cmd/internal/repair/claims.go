@@ -2,13 +2,12 @@ package repair
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
-	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -48,12 +47,12 @@ func showClaimCommand() *cobra.Command {
 		Long: "Show whether an intent was handled.\n\n" + fmt.Sprintf(cli.ByKeyOrID, "claims show"),
 	}
 	of.Add(command)
-	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st store.Repairs, args []string) error {
+	return cli.Reads(command, func(ctx context.Context, s *cli.Session, _ store.Repairs, args []string) error {
 		id, err := of.ClaimOr(command, args)
 		if err != nil {
 			return err
 		}
-		claim, err := findClaim(ctx, st, id)
+		claim, err := repair.ShowClaim{Claim: id}.Find(ctx, s.Roles())
 		if err != nil {
 			return of.Explain(ctx, s, args, err)
 		}
@@ -71,34 +70,20 @@ func forgetClaimCommand() *cobra.Command {
 			fmt.Sprintf(cli.ByKeyOrID, "claims forget"),
 	}
 	of.Add(command)
-	return cli.Changes(command, func(ctx context.Context, s *cli.Session, st store.Repairs, o cli.Order, args []string) error {
+	return cli.Changes(command, func(ctx context.Context, s *cli.Session, _ store.Repairs, o cli.Order, args []string) error {
 		id, err := of.ClaimOr(command, args)
 		if err != nil {
 			return err
 		}
-		claim, err := findClaim(ctx, st, id)
+		claim, err := cli.Perform(ctx, s, repair.ForgetClaim{Order: orderOf(o), Claim: id}, o.Dry)
 		if err != nil {
 			return of.Explain(ctx, s, args, err)
 		}
 		said := "forgotten"
 		if o.Dry {
 			said = "would be forgotten"
-		} else if err := st.ForgetClaim(ctx, store.ClaimOrder{ClaimID: id, Who: o.Who, Why: o.Why}); err != nil {
-			return err
 		}
 		view := viewOfClaim(claim)
 		return s.Print(view, view.table(), said)
 	})
-}
-
-// findClaim returns a transactional claim. If id is a leased record, the error names the right command.
-func findClaim(ctx context.Context, st store.Repairs, id dedup.ClaimID) (store.FoundClaim, error) {
-	claim, err := st.FindClaim(ctx, id)
-	if !errors.Is(err, store.ErrNoClaim) {
-		return claim, err
-	}
-	if _, recordErr := st.FindRecord(ctx, id); recordErr == nil {
-		return claim, fmt.Errorf("claim %s is one of the leased path; see `oncebox records show %s`", id, id)
-	}
-	return claim, fmt.Errorf("claim %s: %w: it was never handled, or it was forgotten", id, store.ErrNoClaim)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -71,22 +72,22 @@ func resetVersionsCommand() *cobra.Command {
 	}
 	command.Flags().StringVar(&consumer, "consumer", "", "the consumer (required)")
 	command.Flags().BoolVar(&all, "all", false, "reset every entity of the consumer")
-	return cli.Changes(command, func(ctx context.Context, s *cli.Session, st store.Staleness, o cli.Order, args []string) (err error) {
-		order := store.VersionOrder{Consumer: consumer, All: all, Who: o.Who, Why: o.Why, Dry: o.Dry}
+	return cli.Changes(command, func(ctx context.Context, s *cli.Session, _ store.Staleness, o cli.Order, args []string) (err error) {
+		action := repair.ResetVersions{Order: orderOf(o), Consumer: consumer, All: all}
 		switch {
 		case consumer == "":
 			return cli.WrongUse("--consumer is missing")
 		case all == (len(args) > 0):
 			return cli.WrongUse("name an entity, or use --all")
 		case !all:
-			if order.Entity, err = dedup.ParseClaimID(args[0]); err != nil || order.Entity == [16]byte{} {
+			if action.Entity, err = dedup.ParseClaimID(args[0]); err != nil || action.Entity == [16]byte{} {
 				return cli.WrongUse("the argument is not the digest of an entity, which `oncebox versions list` shows")
 			}
 		}
 		if err := s.Knows(ctx, consumer); err != nil {
 			return err
 		}
-		count, err := st.ResetVersions(ctx, order)
+		count, err := cli.Perform(ctx, s, action, o.Dry)
 		if err != nil {
 			return err
 		}
