@@ -1,8 +1,8 @@
 package repair
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -11,7 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
@@ -27,14 +27,14 @@ type SweepView struct {
 type SweptPartView struct {
 	Part    store.SweepPart `json:"part"`
 	Removed int64           `json:"removed"`
-	// Result is "done"; "more", when the budget was over first; "busy", when another is sweeping the
-	// part, or unpublished messages are among the old ones; or "failed".
+	// Result is a [repair.SweepEnd].
 	Result string `json:"result"`
 }
 
 // SweepCommand returns `oncebox sweep`.
 func SweepCommand() *cobra.Command {
-	var config consumer.SweeperConfig
+	var action repair.Sweep
+	var dry bool
 	command := &cobra.Command{
 		Use: "sweep", Short: "Run one sweep: delete claims, records, answers and sagas past their retention", Args: cli.NoArguments,
 		Long: "Run one sweep: delete claims, records, answers and sagas past their retention.\n\n" +
@@ -44,96 +44,58 @@ func SweepCommand() *cobra.Command {
 			"for ever unless --letters and --audit are set. These three need the grants for an eraser.",
 	}
 	flags := command.Flags()
-	flags.BoolVar(&config.Dry, "dry-run", false, "only count the rows that would be deleted")
-	flags.DurationVar(&config.Outage, "outage", consumer.DefaultOutage,
+	flags.BoolVar(&dry, "dry-run", false, "only count the rows that would be deleted")
+	flags.DurationVar(&action.Outage, "outage", consumer.DefaultOutage,
 		"keep the claims that a stopped or lagging consumer's backlog needs, for up to this long")
-	flags.DurationVar(&config.Tombstones, "tombstones", consumer.DefaultTombstones,
+	flags.DurationVar(&action.Tombstones, "tombstones", consumer.DefaultTombstones,
 		"refuse expired keys of leased consumers for this long, before they count as new")
-	flags.DurationVar(&config.Published, "published", outbox.DefaultKeepPublished, "delete published messages after this long; 0 leaves them to the relays")
-	flags.DurationVar(&config.Letters, "letters", 0, "drop dead letters after this long; their messages are never handled (default: never)")
-	flags.DurationVar(&config.Audit, "audit", 0, "delete entries of the audit trail after this long (default: never)")
-	flags.DurationVar(&config.Streams, "streams", 0, "delete rows of Postgres streams that every group has read after this long (default: never)")
-	flags.DurationVar(&config.Budget, "budget", consumer.DefaultSweepEvery, "stop after this long; the next sweep resumes there")
+	flags.DurationVar(&action.Published, "published", outbox.DefaultKeepPublished, "delete published messages after this long; 0 leaves them to the relays")
+	flags.DurationVar(&action.Letters, "letters", 0, "drop dead letters after this long; their messages are never handled (default: never)")
+	flags.DurationVar(&action.Audit, "audit", 0, "delete entries of the audit trail after this long (default: never)")
+	flags.DurationVar(&action.Streams, "streams", 0, "delete rows of Postgres streams that every group has read after this long (default: never)")
+	flags.DurationVar(&action.Budget, "budget", consumer.DefaultSweepEvery, "stop after this long; the next sweep resumes there")
 	cli.SessionFlags(command)
 	command.RunE = func(command *cobra.Command, _ []string) error {
-		if config.Outage < 0 || config.Tombstones < 0 || config.Budget <= 0 {
+		action := action // each database has its own
+		if action.Outage < 0 || action.Tombstones < 0 || action.Budget <= 0 {
 			return cli.WrongUse("--outage, --tombstones and --budget take lengths of time, such as 720h")
 		}
-		if min(config.Published, config.Letters, config.Audit, config.Streams) < 0 {
+		if min(action.Published, action.Letters, action.Audit, action.Streams) < 0 {
 			return cli.WrongUse("--streams, --published, --letters and --audit take lengths of time, such as 720h")
 		}
-		return cli.InSession(command, func(s *cli.Session, st store.Sweeping) error {
-			config := config // each database has its own
-			if !flags.Changed("published") && !mayExpire(command.Context(), s, st) {
-				config.Published = 0
-			}
-			return sweepOnce(command.Context(), s, st, config)
-		})
+		const none = -1 // in the action, zero is the default
+		action.Outage, action.Tombstones, action.Published = cmp.Or(action.Outage, none), cmp.Or(action.Tombstones, none), cmp.Or(action.Published, none)
+		if !flags.Changed("published") {
+			action.Published = 0
+		}
+		return cli.InSession(command, func(s *cli.Session, _ store.Sweeping) error { return sweepOnce(command.Context(), s, action, dry) })
 	}
 	command.AddCommand(sweepStatusCommand())
 	return cli.AsksAll(command)
 }
 
-// mayExpire reports whether published messages can be deleted. A sweep that has not asked for it works without.
-func mayExpire(ctx context.Context, s *cli.Session, st store.Sweeping) bool {
-	if _, can := st.(store.Expiring); !can {
-		return false
-	}
-	checking, can := st.(store.Checking)
-	if !can || checking.Check(ctx, store.UseRelay) == nil {
-		return true
-	}
-	err := checking.Check(ctx, store.UseEraser)
-	if errors.Is(err, store.ErrNoRights) {
-		s.Note("published messages are left to the relays, as with --published 0: %v", err)
-		return false
-	}
-	return true
-}
-
-func sweepOnce(ctx context.Context, s *cli.Session, st store.Sweeping, config consumer.SweeperConfig) error {
-	config.Outage = max(config.Outage, time.Nanosecond) // 0 would be its default
-	if config.Tombstones == 0 {
-		config.Tombstones = -1
-	}
-	results, told, removed := map[store.SweepPart]string{}, time.Now(), int64(0)
-	config.OnEvent = func(_ context.Context, event consumer.SweepEvent) {
-		removed += event.Removed
-		switch {
-		case event.Err != nil:
-			results[event.Part] = "failed"
-		case event.Done:
-			results[event.Part] = "done"
-		default:
-			results[event.Part] = "more"
-		}
+func sweepOnce(ctx context.Context, s *cli.Session, action repair.Sweep, dry bool) error {
+	told := time.Now()
+	action.Progress = func(part store.SweepPart, removed int64) {
 		if time.Since(told) >= time.Second {
 			told = time.Now()
-			s.Note("%s", sweepProgress(event.Part, removed, config.Dry))
+			s.Note("%s", sweepProgress(part, removed, dry))
 		}
 	}
-	sweeper, err := consumer.NewSweeper(st, config)
-	if err != nil {
-		return err
+	swept, failed := cli.Perform(ctx, s, action, dry)
+	if swept.NoRights != nil {
+		s.Note("published messages are left to the relays, as with --published 0: %v", swept.NoRights)
 	}
-	swept, failed := sweeper.Once(ctx)
-	view, rows := SweepView{DryRun: config.Dry, Parts: []SweptPartView{}}, cli.Table{{"PART", "FORGOTTEN", "RESULT", "HOLDS"}}
-	if config.Dry {
+	if len(swept.Parts) == 0 {
+		return failed
+	}
+	view, rows := SweepView{DryRun: dry}, cli.Table{{"PART", "FORGOTTEN", "RESULT", "HOLDS"}}
+	if dry {
 		rows[0][1] = "WOULD BE FORGOTTEN"
 	}
-	limits := map[store.SweepPart]time.Duration{
-		store.SweepLetters: config.Letters, store.SweepAudit: config.Audit, store.SweepPublished: config.Published, store.SweepStreams: config.Streams,
-	}
-	for _, part := range append(store.SweepParts(), store.SweepLetters, store.SweepAudit, store.SweepPublished, store.SweepStreams) {
-		if limit, has := limits[part]; has && limit == 0 {
-			continue
-		}
-		one := SweptPartView{part, swept[part], results[part]}
-		if one.Result == "" {
-			one.Result = "busy"
-		}
-		view.Parts = append(view.Parts, one)
-		rows = append(rows, []any{one.Part, one.Removed, one.Result, plainParts[part]})
+	for _, one := range swept.Parts {
+		view.Parts = append(view.Parts, SweptPartView{one.Part, one.Removed, string(one.End)})
+		rows = append(rows, []any{one.Part, one.Removed, one.End, plainParts[one.Part]})
 	}
 	if err := s.Print(view, rows); err != nil {
 		return err
@@ -180,18 +142,9 @@ type waitView struct {
 
 func sweepStatusCommand() *cobra.Command {
 	command := &cobra.Command{Use: "status", Short: "Show when each part was swept last, by any sweeper, and for whom it waits", Args: cli.NoArguments}
-	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st store.Watched, _ []string) (err error) {
-		var facts triage.Facts
-		if facts.Whole, err = st.Overview(ctx); err != nil {
-			return err
-		}
-		if facts.Deferrals, err = triage.DeferralsOf(ctx, roles.Of(st)); err != nil && !errors.Is(err, store.ErrNoRights) { // as for a sweeper's role
-			return err
-		}
-		if facts.Waits, err = triage.StreamWaitsOf(ctx, roles.Of(st)); err != nil {
-			return err
-		}
-		if facts.Pauses, err = triage.PausesOf(ctx, roles.Of(st), facts.Whole); err != nil {
+	return cli.Reads(command, func(ctx context.Context, s *cli.Session, _ store.Watched, _ []string) error {
+		facts, err := repair.ShowSweeps{}.Find(ctx, s.Roles())
+		if err != nil {
 			return err
 		}
 		views, rows := []partView{}, cli.Table{{"PART", "SWEPT", "AGO", "FORGOTTEN EVER", "HOLDS"}}
