@@ -1,10 +1,30 @@
 package repair
 
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/lifecycle"
+	"github.com/oncebox/oncebox/internal/repair/census"
+	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/triage"
+)
+
 // ListConsumers finds all consumers, and the groups of Postgres streams.
 type ListConsumers struct{}
 
 // Arguments implements [Action].
 func (ListConsumers) Arguments() []string { return []string{"consumers"} }
+
+// Find returns the errors of [census.Take].
+func (ListConsumers) Find(ctx context.Context, st *roles.Store) (*census.Census, error) {
+	if err := needRole(st.Watched); err != nil {
+		return nil, err
+	}
+	return census.Take(ctx, st)
+}
 
 // PauseConsumer stops a consumer of a service in all its processes.
 type PauseConsumer struct {
@@ -15,6 +35,57 @@ type PauseConsumer struct {
 // Arguments implements [Action].
 func (a PauseConsumer) Arguments() []string { return []string{"consumers", "pause", a.Consumer} }
 
+// Paused is the result of [PauseConsumer].
+type Paused struct {
+	triage.Pause
+	// Changed is false if the consumer was paused already.
+	Changed bool
+	// Now is the store's time.
+	Now time.Time
+}
+
+// Plan returns what Do would return, and changes nothing.
+func (a PauseConsumer) Plan(ctx context.Context, st *roles.Store) (Paused, error) {
+	return a.run(ctx, st, true)
+}
+
+// Do returns the refusals of [lifecycle.Pause], or a [RefusedError] if the name is not a consumer's.
+func (a PauseConsumer) Do(ctx context.Context, st *roles.Store) (Paused, error) {
+	return a.run(ctx, st, false)
+}
+
+func (a PauseConsumer) run(ctx context.Context, st *roles.Store, dry bool) (Paused, error) {
+	if err := cmp.Or(needRole(st.Lifecycle), needRole(st.Watched)); err != nil {
+		return Paused{}, err
+	}
+	overview, err := st.Watched.Overview(ctx)
+	if err != nil {
+		return Paused{}, err
+	}
+	pauses, err := triage.PausesOf(ctx, st, overview)
+	if err != nil {
+		return Paused{}, err
+	}
+	signed, err := lifecycle.ContractOf(ctx, st.Lifecycle, a.Consumer)
+	if err != nil {
+		return Paused{}, err
+	}
+	changed, err := lifecycle.Pause(ctx, st, lifecycle.Order{Consumer: a.Consumer, Who: a.Who, Why: a.Why, Now: overview.Now, Dry: dry})
+	if errors.Is(err, lifecycle.ErrNotInService) {
+		if other := refuseOther(ctx, st, a.Consumer); other != nil {
+			return Paused{}, other
+		}
+	}
+	if err != nil {
+		return Paused{}, err
+	}
+	pause, ok := pauses[a.Consumer]
+	if changed || !ok {
+		pause = triage.PauseOf(a.Consumer, signed, overview, overview.Now)
+	}
+	return Paused{Pause: pause, Changed: changed, Now: overview.Now}, nil
+}
+
 // ResumeConsumer lets a paused consumer go on.
 type ResumeConsumer struct {
 	Order
@@ -24,18 +95,40 @@ type ResumeConsumer struct {
 // Arguments implements [Action].
 func (a ResumeConsumer) Arguments() []string { return []string{"consumers", "resume", a.Consumer} }
 
-// RetireConsumer declares that a consumer, or a group of a Postgres stream, is no longer meant to run.
-type RetireConsumer struct {
-	Order
-	// Name is that of the consumer or group.
-	Name string
-	// Stream retires only the group in this stream, given by its table or topic. Optional.
-	Stream string
-	// Drop gives up the consumer's dead letters and deferred messages. It does not go with Stream.
-	Drop bool
+// Plan reports whether the consumer is paused.
+func (a ResumeConsumer) Plan(ctx context.Context, st *roles.Store) (bool, error) {
+	return a.run(ctx, st, true)
 }
 
-// Arguments implements [Action].
-func (a RetireConsumer) Arguments() []string {
-	return commandLine{"consumers", "retire", a.Name}.text("--stream", a.Stream).on("--drop", a.Drop)
+// Do reports whether the consumer was paused. A name that is not a consumer's is a [RefusedError].
+func (a ResumeConsumer) Do(ctx context.Context, st *roles.Store) (bool, error) {
+	return a.run(ctx, st, false)
+}
+
+func (a ResumeConsumer) run(ctx context.Context, st *roles.Store, dry bool) (bool, error) {
+	if err := cmp.Or(needRole(st.Lifecycle), needRole(st.Watched)); err != nil {
+		return false, err
+	}
+	overview, err := st.Watched.Overview(ctx)
+	if err != nil {
+		return false, err
+	}
+	changed, err := lifecycle.Resume(ctx, st, lifecycle.Order{Consumer: a.Consumer, Who: a.Who, Why: a.Why, Now: overview.Now, Dry: dry})
+	if err != nil || changed {
+		return changed, err
+	}
+	return false, refuseOther(ctx, st, a.Consumer)
+}
+
+// refuseOther returns nil for the name of a consumer. It does not echo an unknown name, which may be a key.
+func refuseOther(ctx context.Context, st *roles.Store, name string) error {
+	switch all, err := census.Take(ctx, st); {
+	case err != nil:
+		return err
+	case all.Consumers[name] != nil:
+		return nil
+	case all.Others[name] != "":
+		return mistaken(remarkf("%q is a %s, and only consumers can be paused", name, all.Others[name]))
+	}
+	return mistaken(remarkf("there is no such consumer, and jobs and sagas can't be paused; `%v` lists the consumers", ListConsumers{}))
 }

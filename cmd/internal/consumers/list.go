@@ -1,3 +1,4 @@
+// Package consumers is `oncebox consumers`. list.go prints the census, pause.go pauses and resumes a consumer, and retire.go ends one.
 package consumers
 
 import (
@@ -12,18 +13,9 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/repair/census"
 	"github.com/oncebox/oncebox/store"
-)
-
-// The states of consumers, deployments and groups.
-const (
-	running = "running"
-	stopped = "stopped" // its last sign of life was the end of a process
-	silent  = "silent"  // it has given none lately: it is idle, down or removed
-	paused  = "paused"
-	retired = "retired"
-	ended   = "ended"  // of a deployment
-	former  = "former" // of a group whose consumer has another one now
 )
 
 // consumerView is a consumer or, without a name, the groups that belong to none.
@@ -73,113 +65,69 @@ func Command() *cobra.Command {
 	}
 	command.Flags().BoolVar(&withDeployments, "deployments", false, "also list each deployment, as --json does")
 	command.AddCommand(pauseCommand(), resumeCommand(), retireCommand())
-	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st store.Watched, _ []string) error {
-		all, err := takeCensus(ctx, st)
+	return cli.Reads(command, func(ctx context.Context, s *cli.Session, _ store.Watched, _ []string) error {
+		all, err := repair.ListConsumers{}.Find(ctx, s.Roles())
 		if err != nil {
 			return err
 		}
-		for _, one := range all.hidden {
-			s.Note("%s", hiddenText(one))
+		for _, one := range all.Hidden {
+			s.Note("%s", census.HiddenText(one))
 		}
-		views := all.views()
-		parts := []any{consumerTable(views, all.now)}
+		views := viewsOf(all)
+		parts := []any{consumerTable(views, all.Now)}
 		if withDeployments {
-			parts = append(parts, "", deploymentTable(views, all.now))
+			parts = append(parts, "", deploymentTable(views, all.Now))
 		}
-		if len(all.groups) > 0 {
-			parts = append(parts, "", all.groupTable())
+		if len(all.Groups) > 0 {
+			parts = append(parts, "", groupTable(all))
 		}
 		return s.Print(views, parts...)
 	})
 }
 
-func hiddenText(stream store.HiddenStream) string {
-	return fmt.Sprintf("the groups of %s can't be read; unless it is locked, have its owner run: %s", stream.Stream, stream.Grants)
-}
-
-func (c *census) views() []consumerView {
+func viewsOf(c *census.Census) []consumerView {
 	views := []consumerView{}
-	for _, one := range c.sorted() {
-		views = append(views, one.view(c.now))
+	for _, one := range c.Sorted() {
+		views = append(views, viewOf(one, c.Now))
 	}
-	if loose := slices.DeleteFunc(slices.Clone(c.groups), func(g *group) bool { return len(g.owners) > 0 }); len(loose) > 0 {
-		views = append(views, consumerView{Topics: []string{}, Types: []string{}, Deployments: []deploymentView{}, Groups: groupViews(loose, c.now)})
+	if loose := slices.DeleteFunc(slices.Clone(c.Groups), func(g *census.Group) bool { return len(g.Owners) > 0 }); len(loose) > 0 {
+		views = append(views, consumerView{Topics: []string{}, Types: []string{}, Deployments: []deploymentView{}, Groups: groupViews(loose, c.Now)})
 	}
 	return views
 }
 
-func (c *consumer) state(now time.Time) string {
-	switch last := c.contract.Last(); {
-	case !c.pausedAt.IsZero():
-		return paused
-	case c.runs(now):
-		return running
-	case c.isRetired():
-		return retired
-	case last != nil && last.Stopped && !last.Seen.Before(c.seen()):
-		return stopped
-	}
-	return silent
-}
-
-func (c *consumer) view(now time.Time) consumerView {
+func viewOf(c *census.Consumer, now time.Time) consumerView {
 	view := consumerView{
-		Consumer: c.name, State: c.state(now), SeenAt: cli.Instant(c.seen()), Letters: c.letters, Deferred: c.deferred,
-		Reading: string(c.contract.Reading), Deployments: []deploymentView{}, Groups: groupViews(c.groups, now), PausedAt: cli.Instant(c.pausedAt),
+		Consumer: c.Name, State: c.State(now), SeenAt: cli.Instant(c.Seen()), Letters: c.Letters, Deferred: c.Deferred,
+		Reading: string(c.Contract.Reading), Deployments: []deploymentView{}, Groups: groupViews(c.Groups, now), PausedAt: cli.Instant(c.PausedAt),
 	}
-	if view.State == retired {
-		view.RetiredAt = cli.Instant(c.contract.Retired)
+	if view.State == census.Retired {
+		view.RetiredAt = cli.Instant(c.Contract.Retired)
 	}
-	last := c.contract.Last()
-	for _, d := range c.contract.Deployments {
-		one := deploymentView{stateOf(d, now), d.Broker, d.Topic, d.Group, typesOf(d.Terms), cli.Instant(d.Seen)}
-		if view.Deployments = append(view.Deployments, one); one.State == running || d.Started == last.Started {
+	last := c.Contract.Last()
+	for _, d := range c.Contract.Deployments {
+		one := deploymentView{census.StateOf(d, now), d.Broker, d.Topic, d.Group, typesOf(d.Terms), cli.Instant(d.Seen)}
+		if view.Deployments = append(view.Deployments, one); one.State == census.Running || d.Started == last.Started {
 			view.Topics, view.Types = append(view.Topics, d.Topic), append(view.Types, one.Types...)
 		}
 	}
 	if last == nil || last.Reported {
-		view.Types = append(view.Types, typesOf(termsOf(c.report.Settings))...)
+		view.Types = append(view.Types, typesOf(census.TermsOf(c.Report.Settings))...)
 	}
-	if view.Topics, view.Types = distinct(view.Topics), distinct(view.Types); len(view.Topics) == 0 {
-		view.Topics = c.allTopics()
+	if view.Topics, view.Types = census.Distinct(view.Topics), census.Distinct(view.Types); len(view.Topics) == 0 {
+		view.Topics = c.AllTopics()
 	}
 	return view
 }
 
-func stateOf(d contract.Deployment, now time.Time) string {
-	switch {
-	case d.IsUp(now):
-		return running
-	case !d.Runs():
-		return ended
-	case d.Stopped:
-		return stopped
-	}
-	return silent
-}
-
 func typesOf(terms contract.Terms) []string {
-	return distinct(slices.Collect(maps.Values(terms.Handled())))
+	return census.Distinct(slices.Collect(maps.Values(terms.Handled())))
 }
 
-func (g *group) state(now time.Time) string {
-	switch {
-	case g.Retired:
-		return retired
-	case slices.ContainsFunc(g.owners, func(own *consumer) bool { return !own.pausedAt.IsZero() && own.uses(g, now) }):
-		return paused
-	case g.runs(now):
-		return running
-	case len(g.owners) > 0 && !slices.ContainsFunc(g.owners, func(own *consumer) bool { return own.uses(g, now) }):
-		return former
-	}
-	return silent
-}
-
-func groupViews(groups []*group, now time.Time) []groupView {
+func groupViews(groups []*census.Group, now time.Time) []groupView {
 	views := []groupView{}
 	for _, g := range groups {
-		views = append(views, groupView{g.Stream, g.Name, g.state(now), g.Unread, cli.Instant(g.Oldest)})
+		views = append(views, groupView{g.Stream, g.Name, g.State(now), g.Unread, cli.Instant(g.Oldest)})
 	}
 	return views
 }
@@ -208,7 +156,7 @@ func consumerTable(views []consumerView, now time.Time) cli.Table {
 		if one.Consumer == "" {
 			continue
 		}
-		up := slices.DeleteFunc(slices.Clone(one.Deployments), func(d deploymentView) bool { return d.State != running })
+		up := slices.DeleteFunc(slices.Clone(one.Deployments), func(d deploymentView) bool { return d.State != census.Running })
 		deployments := "-"
 		if len(one.Deployments) > 0 {
 			deployments = fmt.Sprintf("%d of %d up", len(up), len(one.Deployments))
@@ -230,14 +178,14 @@ func deploymentTable(views []consumerView, now time.Time) cli.Table {
 	return rows
 }
 
-func (c *census) groupTable() cli.Table {
+func groupTable(c *census.Census) cli.Table {
 	rows := cli.Table{{"STREAM", "GROUP", "STATE", "CONSUMER", "UNREAD", "OLDEST UNREAD"}}
-	for _, g := range c.groups {
+	for _, g := range c.Groups {
 		var owners []string
-		for _, one := range g.owners {
-			owners = append(owners, one.name)
+		for _, one := range g.Owners {
+			owners = append(owners, one.Name)
 		}
-		rows = append(rows, []any{g.Stream, g.Name, g.state(c.now), cell(owners), capped(g.Unread), ago(c.now, cli.Instant(g.Oldest))})
+		rows = append(rows, []any{g.Stream, g.Name, g.State(c.Now), cell(owners), capped(g.Unread), ago(c.Now, cli.Instant(g.Oldest))})
 	}
 	return rows
 }

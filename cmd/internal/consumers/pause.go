@@ -2,15 +2,13 @@ package consumers
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/lifecycle"
-	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/triage"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -46,43 +44,21 @@ func pauseCommand() *cobra.Command {
 	}, pause)
 }
 
-func pause(ctx context.Context, s *cli.Session, st pausing, o cli.Order, args []string) error {
-	name := args[0]
-	whole, err := st.Overview(ctx)
+func pause(ctx context.Context, s *cli.Session, _ pausing, o cli.Order, args []string) error {
+	own, err := cli.Perform(ctx, s, repair.PauseConsumer{Order: repair.Order{Who: o.Who, Why: o.Why}, Consumer: args[0]}, o.Dry)
 	if err != nil {
-		return err
+		return inSession(s, err)
 	}
-	pauses, err := triage.PausesOf(ctx, roles.Of(st), whole)
-	if err != nil {
-		return err
-	}
-	signed, err := lifecycle.ContractOf(ctx, st, name)
-	if err != nil {
-		return err
-	}
-	changed, err := lifecycle.Pause(ctx, roles.Of(st), lifecycle.Order{Consumer: name, Who: o.Who, Why: o.Why, Now: whole.Now, Dry: o.Dry})
-	if errors.Is(err, lifecycle.ErrNotInService) {
-		if other := refuseOther(ctx, s, st, name); other != nil {
-			return other
-		}
-	}
-	if err != nil {
-		return err
-	}
-	own, was := pauses[name]
-	if changed || !was {
-		own = triage.PauseOf(name, signed, whole, whole.Now)
-	}
-	view := pausedView{changeView{name, "is paused"}, cli.Instant(own.Since), cli.Instant(own.DropsAt()), own.Limit()}
+	view := pausedView{changeView{args[0], "is paused"}, cli.Instant(own.Since), cli.Instant(own.DropsAt()), own.Limit()}
 	switch {
-	case !changed:
+	case !own.Changed:
 		view.State = "was paused already"
 	case o.Dry:
 		view.State = "would be paused"
 	default:
 		s.Note("after %v no handler of it starts; running ones finish", lifecycle.ObeyedWithin)
 	}
-	return s.Print(view, view.String(), own.Outlook(whole.Now))
+	return s.Print(view, view.String(), own.Outlook(own.Now))
 }
 
 func resumeCommand() *cobra.Command {
@@ -93,35 +69,16 @@ func resumeCommand() *cobra.Command {
 	}, resume)
 }
 
-func resume(ctx context.Context, s *cli.Session, st pausing, o cli.Order, args []string) error {
-	whole, err := st.Overview(ctx)
-	if err != nil {
-		return err
-	}
+func resume(ctx context.Context, s *cli.Session, _ pausing, o cli.Order, args []string) error {
+	wasPaused, err := cli.Perform(ctx, s, repair.ResumeConsumer{Order: repair.Order{Who: o.Who, Why: o.Why}, Consumer: args[0]}, o.Dry)
 	view := changeView{args[0], "is resumed"}
-	switch changed, err := lifecycle.Resume(ctx, roles.Of(st), lifecycle.Order{Consumer: view.Consumer, Who: o.Who, Why: o.Why, Now: whole.Now, Dry: o.Dry}); {
+	switch {
 	case err != nil:
-		return err
-	case !changed:
-		if err := refuseOther(ctx, s, st, view.Consumer); err != nil {
-			return err
-		}
+		return inSession(s, err)
+	case !wasPaused:
 		view.State = "was not paused"
 	case o.Dry:
 		view.State = "would be resumed"
 	}
 	return s.Print(view, view.String())
-}
-
-// refuseOther returns nil for the name of a consumer. It does not echo an unknown name, which may be a key.
-func refuseOther(ctx context.Context, s *cli.Session, st store.Watched, name string) error {
-	switch all, err := takeCensus(ctx, st); {
-	case err != nil:
-		return err
-	case all.consumers[name] != nil:
-		return nil
-	case all.others[name] != "":
-		return cli.WrongUse("%q is a %s, and only consumers can be paused", name, all.others[name])
-	}
-	return cli.WrongUse("there is no such consumer, and jobs and sagas can't be paused; `%s` lists the consumers", s.Here(triage.CommandOf("consumers")))
 }
