@@ -115,7 +115,8 @@ func settledSagas(ctx context.Context, st *roles.Store) ([]store.Saga, error) {
 		} else if !busy {
 			break
 		} else if time.Now().After(end) {
-			return nil, refusedWith(remarkf("released messages have not run yet, and may be commands of these sagas: see `%v`", Inspect{View: "deferred list"}))
+			return nil, refusedWith(remarkf("released messages have not run yet, and may be commands of these sagas: see `%v`",
+				ListRecords{Query: store.RecordQuery{Which: store.ChooseProcessing}}))
 		}
 	}
 	deadline.Sleep(ctx, answerWithin)
