@@ -100,11 +100,17 @@ func (c *connection) hasGroup(ctx context.Context, table, group, topic string) (
 }
 
 // firstOffset returns that of the oldest row, or else of the next. Rows are deleted in the order of the key.
+//
+// The sequence may be hidden from this role, and the statistics may be off or reset. Then the table's files tell: an index has a second page
+// from its first row on, and TRUNCATE makes a new file. The result is 0 if they show that rows were there.
 const firstOffset = `
 SELECT coalesce(
   (SELECT min("offset") FROM (SELECT "offset" FROM {messages} ORDER BY transaction_id, "offset" LIMIT 10000) AS oldest),
   (SELECT last_value + 1 FROM pg_sequences WHERE format('%I.%I', schemaname, sequencename) = pg_get_serial_sequence($1::text, 'offset')),
-  pg_stat_get_tuples_deleted(to_regclass($1::text)) + 1)`
+  nullif(pg_stat_get_tuples_deleted(to_regclass($1::text)), 0) + 1,
+  (SELECT 0 FROM pg_index WHERE indrelid = to_regclass($1::text) AND indisprimary
+     AND (pg_relation_size(indexrelid) > current_setting('block_size')::int OR pg_relation_filenode(indrelid) <> indrelid)),
+  1)`
 
 // Lost also counts a first row that was rolled back; see [horizon.Log].
 func (c *connection) Lost(ctx context.Context, topic string) (string, error) {
@@ -116,6 +122,8 @@ func (c *connection) Lost(ctx context.Context, topic string) (string, error) {
 	switch {
 	case err != nil && !errors.Is(err, errMissing):
 		return "", fmt.Errorf("look for the topic's beginning: %w", err)
+	case err == nil && first == 0:
+		return "its table was emptied", nil
 	case first > 1:
 		return fmt.Sprintf("its rows begin at offset %d", first), nil
 	}
