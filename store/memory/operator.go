@@ -98,7 +98,7 @@ func (s *Store) State(context.Context) (state store.OutboxState, err error) {
 		for _, message := range o.messages {
 			passed := message.commit <= count(b.cursor.Prev) || message.commit <= count(b.cursor.Cur) && message.Number <= b.cursor.Last
 			if message.Bucket() == i && !passed {
-				one.Oldest = now.Sub(message.At)
+				one.Oldest = max(now.Sub(message.At), time.Nanosecond) // zero would mean that nothing waits
 				break
 			}
 		}

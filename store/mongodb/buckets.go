@@ -211,8 +211,13 @@ func (s *Store) Leave(ctx context.Context, relay store.RelayID) error {
 }
 
 // State returns a summary of the outbox; see [store.Operator].
+//
+// Invariant: the reads follow the way of a message: delayed, in a bucket, parked. One that moves meanwhile may count twice, but is not missed.
 func (s *Store) State(ctx context.Context) (state store.OutboxState, err error) {
-	err = s.do(ctx, "look at outbox", func(ctx context.Context) error {
+	err = s.do(ctx, "look at outbox", func(ctx context.Context) (err error) {
+		if state.Delayed, err = countUpTo(ctx, s.c.delayed, m{}, countedExactly); err != nil {
+			return err
+		}
 		all, err := findAll[bucketDoc](ctx, s.c.buckets, m{}, sorted("_id"))
 		if err != nil {
 			return err
@@ -235,21 +240,45 @@ func (s *Store) State(ctx context.Context) (state store.OutboxState, err error) 
 	return state, err
 }
 
+// countedExactly bounds the messages of a collection that State reads. Beyond that it takes the server's estimate, which may be wrong
+// during a transaction and after a crash.
+const countedExactly = 1000
+
+// countMessages completes a state that has its buckets and its first delayed messages.
 func (s *Store) countMessages(ctx context.Context, state *store.OutboxState) error {
 	relays, err := s.c.relays.CountDocuments(ctx, m{"until": m{"$gt": instantOf(s.clock.Now())}})
-	if state.Relays = int(relays); err != nil {
+	if err != nil {
 		return err
 	}
-	if state.Dead, err = s.c.parked.CountDocuments(ctx, m{"dead": true}); err != nil {
-		return err
-	}
+	state.Relays = int(relays)
 	tables, err := s.tables(ctx, s.c.outbox, s.c.parked, s.c.delayed)
 	if err != nil {
 		return err
 	}
-	state.Parked, state.Delayed = max(tables[1].Rows-state.Dead, 0), tables[2].Rows
 	for _, one := range tables {
 		state.Bytes += one.Bytes
 	}
-	return nil
+	if state.Delayed == countedExactly {
+		state.Delayed = max(state.Delayed, tables[2].Rows)
+	}
+	return s.countParked(ctx, state, tables[1].Rows)
+}
+
+// countParked counts the parked and the dead in one pass, since a message may change from either to the other.
+func (s *Store) countParked(ctx context.Context, state *store.OutboxState, estimate int64) error {
+	type counts struct {
+		All  int64 `bson:"all"`
+		Dead int64 `bson:"dead"`
+	}
+	found, err := aggregate[counts](ctx, s.c.parked, m{"$limit": countedExactly},
+		m{"$group": m{"_id": nil, "all": m{"$sum": 1}, "dead": m{"$sum": m{"$cond": []any{"$dead", 1, 0}}}}})
+	if err != nil || len(found) == 0 {
+		return err
+	}
+	state.Parked, state.Dead = found[0].All-found[0].Dead, found[0].Dead
+	if found[0].All == countedExactly {
+		state.Dead, err = s.c.parked.CountDocuments(ctx, m{"dead": true})
+		state.Parked = max(state.Parked, estimate-state.Dead)
+	}
+	return err
 }

@@ -308,23 +308,31 @@ func (t *Transactions) Leave(ctx context.Context, id store.RelayID) error {
 
 // State returns a summary of the outbox, without its size; see [store.Operator]. To count a message is to read it, so it counts
 // up to 100 delayed messages or 1 MB of them, and up to 100 parked ones in each bucket.
+//
+// Invariant: the reads follow the way of a message: delayed, in a bucket, parked. One that moves meanwhile may count twice, but is not missed.
 func (t *Transactions) State(ctx context.Context) (state store.OutboxState, err error) {
 	err = t.do(ctx, "look at outbox", func() error {
+		delayed, err := t.firstDelayed(ctx, mostCounted)
+		if err != nil {
+			return err
+		}
+		state.Delayed = int64(len(delayed))
 		relays, buckets, err := t.leasesIn(t.table.Get(ctx, leaseKeys()...))
 		if err != nil {
 			return err
 		}
 		live := relays.keepLive(store.RelayID{}, t.now())
 		state.Relays, state.Buckets = len(live), make([]store.BucketState, store.Buckets)
-		return Together(store.Buckets+1, func(i int) (err error) {
-			if i == store.Buckets {
-				return t.countWaiting(ctx, &state)
-			}
+		err = Together(store.Buckets, func(i int) (err error) {
 			d := buckets[i]
 			state.Buckets[i] = store.BucketState{Bucket: i, Owned: slices.Contains(live, d.Relay), Epoch: d.Epoch, SavedAgo: d.savedAgo(t.now())}
 			state.Buckets[i].Oldest, err = t.oldest(ctx, d)
 			return err
 		})
+		if err != nil {
+			return err
+		}
+		return t.countParked(ctx, &state)
 	})
 	return state, err
 }
@@ -345,7 +353,7 @@ func (t *Transactions) oldest(ctx context.Context, d *bucketDoc) (time.Duration,
 	return 0, err
 }
 
-func (t *Transactions) countWaiting(ctx context.Context, state *store.OutboxState) error {
+func (t *Transactions) countParked(ctx context.Context, state *store.OutboxState) error {
 	parked, err := t.sampleParked(ctx)
 	if err != nil {
 		return err
@@ -357,7 +365,5 @@ func (t *Transactions) countWaiting(ctx context.Context, state *store.OutboxStat
 			state.Parked++
 		}
 	}
-	delayed, err := t.firstDelayed(ctx, mostCounted)
-	state.Delayed = int64(len(delayed))
-	return err
+	return nil
 }

@@ -183,11 +183,12 @@ func (s *Store) Audit(ctx context.Context, limit int) ([]store.AuditEntry, error
 	})
 }
 
+const countDelayed = `SELECT count(*) FROM (SELECT FROM oncebox.outbox_delayed LIMIT $1) AS waiting`
+
 // outboxState counts up to $1 messages of each kind. Only a dead message can be released.
 const outboxState = `
 SELECT (SELECT count(*) FROM (SELECT FROM oncebox.outbox_parked WHERE dead_at IS NULL AND NOT released LIMIT $1) AS parked),
        (SELECT count(*) FROM (SELECT FROM oncebox.outbox_parked WHERE dead_at IS NOT NULL LIMIT $1) AS dead),
-       (SELECT count(*) FROM (SELECT FROM oncebox.outbox_delayed LIMIT $1) AS waiting),
        (SELECT count(*) FROM oncebox.outbox_relay WHERE` + alive + `)::int,
        (SELECT sum(pg_total_relation_size(inhrelid)) FROM pg_inherits WHERE inhparent = 'oncebox.outbox'::regclass)::bigint`
 
@@ -212,11 +213,13 @@ func Restored(ctx context.Context, s *Store) (restored bool, err error) {
 const maxLooks = 2 * slots
 
 // State returns the state of the outbox and its buckets; see [store.Operator].
+//
+// Invariant: the reads follow the way of a message: delayed, in a bucket, parked. One that moves meanwhile may count twice, but is not missed.
 func (s *Store) State(ctx context.Context) (state store.OutboxState, err error) {
 	var cursors []store.Cursor
 	var beginnings []string
 	err = s.db.Query(ctx, func(on db.Session) error {
-		err := on.Row(ctx, s.sql.parked.state, []any{store.MaxCount}, &state.Parked, &state.Dead, &state.Delayed, &state.Relays, &state.Bytes)
+		err := on.Row(ctx, s.sql.parked.delayed, []any{store.MaxCount}, &state.Delayed)
 		if err != nil {
 			return err
 		}
@@ -256,7 +259,10 @@ func (s *Store) State(ctx context.Context) (state store.OutboxState, err error) 
 		}
 		state.Buckets[i].Oldest = max(oldest, later)
 	}
-	return state, nil
+	err = s.db.Query(ctx, func(on db.Session) error {
+		return on.Row(ctx, s.sql.parked.state, []any{store.MaxCount}, &state.Parked, &state.Dead, &state.Relays, &state.Bytes)
+	})
+	return state, db.Unanswered("look at outbox", err)
 }
 
 // oldest is the age of the first message after the cursor.
@@ -270,7 +276,7 @@ func (s *Store) oldest(ctx context.Context, cursor store.Cursor) (time.Duration,
 			return 0, err
 		}
 		if found := pages[0].Messages; len(found) > 0 {
-			return found[0].Age, nil
+			return max(found[0].Age, time.Microsecond), nil // also if the clock was set back
 		}
 		cursor.Last = pages[0].Through
 	}

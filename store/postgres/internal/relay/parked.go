@@ -16,7 +16,7 @@ import (
 type parkedStatements struct {
 	hold, insert, keys, due, runs, remove, postpone string
 	list, listDead, retry, skip, drop, edit, audit  string
-	lock, read, log, state, unparked                string
+	lock, read, log, state, delayed, unparked       string
 }
 
 func newParkedStatements(in func(string) string) parkedStatements {
@@ -26,6 +26,7 @@ func newParkedStatements(in func(string) string) parkedStatements {
 		list: in(strings.ReplaceAll(listParked, "$which", "true")), listDead: in(strings.ReplaceAll(listParked, "$which", "dead_at IS NOT NULL")),
 		retry: in(retryParked), skip: in(skipParked), drop: in(dropParked), edit: in(editParked),
 		lock: in(lockParked), read: in(readParked), audit: in(insertAudit), log: in(listAudit), state: in(outboxState), unparked: in(unparkedBuckets),
+		delayed: in(countDelayed),
 	}
 }
 
