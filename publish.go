@@ -8,6 +8,7 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
+	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
@@ -82,7 +83,7 @@ func (c *core) cancel(ctx context.Context, from store.Appender, which outbox.Del
 func (s scope) publish(ctx context.Context, to store.Appender, topic string, value any, edits []func(*outbox.Message)) error {
 	encoded, err := s.encode(ctx, topic, value, edits)
 	if err == nil {
-		err = to.Append(ctx, encoded)
+		err = rebuild.Append(ctx, to, encoded)
 	}
 	if err != nil {
 		return fmt.Errorf("publish %T: %w", value, err)

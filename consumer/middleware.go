@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -137,7 +138,7 @@ func (c *core) send(ctx context.Context, produced []*message.Message) error {
 	if err != nil {
 		return fmt.Errorf("send: %w", err)
 	}
-	return c.roles.Appender.Append(ctx, encoded...)
+	return rebuild.Append(ctx, c.roles.Appender, encoded...)
 }
 
 // growStack grows the goroutine's stack to what a message needs, while it has few frames to copy. The router starts a

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 
+	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -36,5 +37,5 @@ func Append(ctx context.Context, to store.Appender, messages ...Message) error {
 		inherit(ctx, &one)
 		ready[i] = one
 	}
-	return to.Append(ctx, ready...)
+	return rebuild.Append(ctx, to, ready...)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
+	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -40,7 +41,7 @@ func (p *Publisher) Publish(topic string, msgs ...*message.Message) error {
 	for i, msg := range msgs {
 		encoded, err := p.config.Encode(msg.Context(), topic, msg)
 		if err == nil {
-			err = p.to.Append(msg.Context(), encoded)
+			err = rebuild.Append(msg.Context(), p.to, encoded)
 		}
 		if err != nil {
 			return fmt.Errorf("publish message %d of %d: %w", i+1, len(msgs), err)

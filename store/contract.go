@@ -21,6 +21,9 @@ type Contracts interface {
 
 // Lifecycle is the role of a store on which a service's consumers can be paused and rebuilt. Such a store deletes claims only in a sweep,
 // and obeys [SweepOrder].Spare. All methods are safe for concurrent use.
+//
+// The store need not know of a rebuild: packages oncebox, outbox and saga drop what an earlier consumer has sent. They can't drop what
+// a handler passes straight to a method of the store.
 type Lifecycle interface {
 	Contracts
 

@@ -169,6 +169,7 @@ type Appender interface {
 	// A repeated id and topic in one call is stored once. So is one in a later call of the same unit of work, if the
 	// store knows that neither a savepoint rollback nor a [Canceler] has discarded the first copy. The same id with
 	// another topic gets an id derived from both. In the caller's own transaction, each call counts as a unit.
+	// A call without messages stores nothing.
 	Append(ctx context.Context, messages ...Message) error
 }
 

@@ -1,11 +1,16 @@
 // Package rebuild keeps a consumer and its rebuild from both sending what one message causes: events, cancellations and sagas. The engine
-// decides which of them does, and stores and sagas ask [Mutes].
+// decides which of them does, and every way to send goes through [Append] or asks [Mutes]. Our stores ask too, since a handler may
+// call their own Append.
 package rebuild
 
 import (
 	"context"
+	"fmt"
+	"math"
 	"sync/atomic"
 	"time"
+
+	"github.com/oncebox/oncebox/store"
 )
 
 // Lineage is what a consumer knows about those that handle its messages too.
@@ -50,4 +55,19 @@ func Mutes(ctx context.Context) bool {
 		run.Sends.Store(true)
 	}
 	return run != nil && run.Muted
+}
+
+// Append is to.Append, but drops the messages of a muted handler. A backend in another module can't do that by itself.
+// A muted handler still gets the errors for a missing or closed transaction, and for an invalid message. Only the store's
+// limit on size is not applied.
+func Append(ctx context.Context, to store.Appender, messages ...store.Message) error {
+	if len(messages) == 0 || !Mutes(ctx) {
+		return to.Append(ctx, messages...)
+	}
+	for i, one := range messages {
+		if err := one.Validate(math.MaxInt); err != nil {
+			return fmt.Errorf("append message %d of %d: %w", i+1, len(messages), err)
+		}
+	}
+	return to.Append(ctx)
 }
