@@ -162,8 +162,8 @@ func (c *core) fitCommands(w *wired) error {
 			wrong = append(wrong, errors.New(why))
 		}
 	}
-	if c.db.roles.Sagas == nil {
-		wrong = append(wrong, mistake.Within("HandleCommand", errNoSagas))
+	if err := lackForSagas(c.db.roles); err != nil {
+		wrong = append(wrong, mistake.Within("HandleCommand", err))
 	}
 	refuse(w.handlers[0].isRaw(), "HandleCommand: takes no *message.Message")
 	refuse(set.Key != nil && !hasCommandKey(set.Key), "Key: a command has the key that its saga gives it")

@@ -31,6 +31,25 @@ func noTransactions(instead string) error {
 	return lack{"transactions (store.NoTransactions)", instead + ", or use a store that has them"}
 }
 
+// lackForSagas returns what a store lacks to run sagas or to answer their commands, or nil.
+func lackForSagas(st *roles.Store) error {
+	switch {
+	case st.Sagas == nil:
+		return errNoSagas
+	case st.Appender == nil:
+		return lack{"way to send the commands and answers of sagas (store.Appender)", "use a store that has an outbox"}
+	}
+	return nil
+}
+
+// warnOfNoRelay logs a store that takes messages, but has no outbox to read them from. It may publish them by its own means.
+func (r *run) warnOfNoRelay(ctx context.Context) {
+	if st := r.db.roles; st.Appender != nil && st.Outbox == nil && !r.config.NoRelay {
+		r.config.Logger.WarnContext(ctx, "store lacks a role, and what it promises is off", "missing", "store.Outbox",
+			"risk", "messages are stored, and this service does not publish them", "next", "if something else publishes them, set NoRelay")
+	}
+}
+
 // unmet returns what a consumer asks for, and the store lacks.
 func (w *wired) unmet(st *roles.Store) error {
 	var wrong []error

@@ -29,7 +29,7 @@ func AddSaga[T, Tx any](s *Service[Tx], definition saga.Definition[T]) (added *s
 		st, can := s.db.store.(saga.Store)
 		if !can {
 			s.wrongSaga = true
-			return mistake.Within(fmt.Sprintf("saga %q", definition.Name), errNoSagas)
+			return mistake.Within(fmt.Sprintf("saga %q", definition.Name), lackForSagas(s.db.roles))
 		}
 		if added, err = saga.New(st, definition); err == nil {
 			s.sagas, s.sagaFacts = append(s.sagas, added), append(s.sagaFacts, factsOf(definition))
@@ -73,7 +73,7 @@ func (s *Service[Tx]) SagaAnswers(name, topic string) {
 func (c *core) newRunner() (*saga.Runner, error) {
 	st, can := c.db.store.(saga.Store)
 	if !can {
-		return nil, errNoSagas
+		return nil, lackForSagas(c.db.roles)
 	}
 	return c.runnerOn(st)
 }

@@ -129,7 +129,7 @@ func New[Tx any](db Database[Tx], config Config) *Service[Tx] {
 		s.db, s.unusable = unusable(err), true
 		s.wrong = append(s.wrong, mistake.Within("database", err))
 	}
-	s.db.roles = roles.Of(s.db.store)
+	s.db.roles = roles.Of(s.db.store).WithDeferralCounts()
 	s.monitor, err = newMonitor(s.db, config)
 	s.wrong = append(s.wrong, err)
 	return s

@@ -82,7 +82,7 @@ type Consumer struct {
 // roles returns those of Store.
 func (r *Deployment) roles() *roles.Store {
 	if r.found.Load() == nil {
-		r.found.Store(roles.Of(r.Store))
+		r.found.Store(roles.Of(r.Store).WithDeferralCounts())
 	}
 	return r.found.Load()
 }
