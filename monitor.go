@@ -18,6 +18,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/webhook"
 	"github.com/oncebox/oncebox/health"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/metrics"
@@ -170,13 +171,13 @@ func (r *run) logNeeds(ctx context.Context) {
 	if r.config.LookEvery < 0 {
 		return
 	}
-	journal := triage.NewJournal(r.db.roles, r.config.Logger)
+	journal := repair.NewJournal(r.db.roles, r.config.Logger)
 	for deadline.Sleep(ctx, cmp.Or(r.config.LookEvery, defaultLookEvery)) {
 		r.lookOnce(ctx, journal)
 	}
 }
 
-func (r *run) lookOnce(ctx context.Context, journal *triage.Journal) {
+func (r *run) lookOnce(ctx context.Context, journal *repair.Journal) {
 	asking, cancel := context.WithTimeout(ctx, startTimeout)
 	facts, err := triage.Gather(asking, r.db.store, store.ReportsCurrent)
 	cancel()

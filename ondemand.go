@@ -17,9 +17,9 @@ import (
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/metered"
 	"github.com/oncebox/oncebox/internal/ondemand"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/text/mistake"
-	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -32,7 +32,7 @@ type asFunction = ondemand.Handle
 
 // becomeFunction is what [ondemand.Take] does.
 func (c *core) becomeFunction(replace ondemand.Replace) ondemand.Service {
-	f := &function{core: c, needs: triage.NewJournal(c.db.roles, c.config.Logger)}
+	f := &function{core: c, needs: repair.NewJournal(c.db.roles, c.config.Logger)}
 	c.add(func() (err error) {
 		c.started, c.onDemand = true, true
 		c.config.Relay.LeaseFor = cmp.Or(c.config.Relay.LeaseFor, leaseInCall)
@@ -64,7 +64,7 @@ type function struct {
 	*core
 	broker broker.Broker
 	unfit  error
-	needs  *triage.Journal
+	needs  *repair.Journal
 	// appended has a value if messages were committed in this call. It is nil without a relay. It also keeps the store from
 	// warning between calls that no relay is alive.
 	appended <-chan struct{}

@@ -6,12 +6,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
 
-// advice is what the Now page adds to a rule.
-type advice struct {
+// heading is what the Now page adds to a rule.
+type heading struct {
 	// Title is a noun if the needs are counted, and else a sentence.
 	Title string
 	// Link and Label lead to the page with the fix. They are empty if the console has none.
@@ -20,7 +21,7 @@ type advice struct {
 
 const seePaused = "See the paused consumers"
 
-var advices = map[triage.Kind]advice{
+var headings = map[triage.Kind]heading{
 	triage.UnknownOutcomes: {"unknown outcome", "unknown", "Find out what happened"},
 	triage.LateEffects:     {"late effect", "letters", "See the answers that show them"},
 	triage.GoneBack:        {Title: "The database seems to have gone back"},
@@ -59,10 +60,10 @@ const maxNamed = 4
 
 // trouble is the needs of one kind.
 type trouble struct {
-	advice
+	heading
 	triage.Rule
 	// Command is the rule's. Beside is that of the page behind Link, if it is another.
-	Where, Command, Beside string
+	Where, Then, Command, Beside string
 }
 
 // troubles groups needs by kind, urgent ones first. down are the topics that are unavailable.
@@ -82,8 +83,8 @@ func (c *Console) troubles(needs []triage.Need, outbox store.OutboxState, down [
 			sum += alike[i].Count
 		}
 		slices.SortStableFunc(alike, func(a, b triage.Need) int { return cmp.Compare(b.Count, a.Count) })
-		kind := alike[0].Kind
-		one := trouble{advice: advices[kind], Rule: kind.Rule(), Where: where(alike), Command: c.command(alike[0].Next...)}
+		kind, next := alike[0].Kind, repair.ForNeed(alike[0])
+		one := trouble{heading: headings[kind], Rule: kind.Rule(), Where: where(alike), Then: next.Then, Command: c.command(next.Look.Arguments()...)}
 		if sum > 0 {
 			one.Title = headline(sum, one.Title)
 		}
@@ -93,7 +94,7 @@ func (c *Console) troubles(needs []triage.Need, outbox store.OutboxState, down [
 		case kind == triage.BlockedMessages && len(down) > 0:
 			one.Title, one.Then = outageOf(down), "Messages wait in the outbox, and none is lost. Fix this at the broker; the relay then publishes them by itself."
 		case kind == triage.DeadLetters:
-			one.Beside = c.command("dead", "causes")
+			one.Beside = c.command(repair.ListCauses{}.Arguments()...)
 		}
 		if one.Urgent {
 			urgent = append(urgent, one)

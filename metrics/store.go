@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
@@ -67,7 +68,7 @@ func (m *Metrics) WatchStore(st Store, config StoreConfig) error {
 	}
 	c := &storeCollector{
 		store: st, config: config, descs: newStoreDescs(), consumers: newNamed(m.maxNames, itself),
-		turn: make(chan struct{}, 1), sagas: map[string]bool{}, journal: triage.NewJournal(roles.Of(st), logs.Or(config.Logger)),
+		turn: make(chan struct{}, 1), sagas: map[string]bool{}, journal: repair.NewJournal(roles.Of(st), logs.Or(config.Logger)),
 	}
 	if err := m.registerer.Register(c); err != nil {
 		return fmt.Errorf("watch store: %w", err)
@@ -85,7 +86,7 @@ type storeCollector struct {
 	turn    chan struct{} // guards the fields below; held during a read, which has a timeout
 	next    time.Time
 	seen    []prometheus.Metric
-	journal *triage.Journal
+	journal *repair.Journal
 	sagas   map[string]bool // consumers that have had instances
 }
 

@@ -17,7 +17,7 @@ type Premise string
 
 // The premises.
 const (
-	IfCauseFixed     Premise = "the cause of the failure is fixed"
+	IfCauseFixed     Premise = "the cause of the failure, or of the pause, is fixed"
 	IfKeyFixed       Premise = "the consumer now finds a key in the message"
 	IfSentAgain      Premise = "the producer has sent the message again, with a key of its own"
 	IfBookedByHand   Premise = "the books are put right by hand"
@@ -25,6 +25,10 @@ const (
 	IfOutcomeUnknown Premise = "nobody can tell whether the intent has taken effect"
 	IfGapHarmless    Premise = "later messages may pass this one"
 	IfGivenUp        Premise = "the intent is given up"
+	IfRemoved        Premise = "the job or consumer was removed on purpose"
+	IfDataLost       Premise = "the database has lost data, and the services are stopped"
+	IfNothingLost    Premise = "the database has lost nothing"
+	IfReplayed       Premise = "the messages since the backup are replayed"
 )
 
 // Line returns the line for a shell that does an action.

@@ -60,7 +60,8 @@ func (a ListRecords) Arguments() []string {
 	return line.text("--consumer", a.Query.Consumer)
 }
 
-// ShowRecord shows a record with its calls to providers. [ForRecord] has the advice.
+// ShowRecord shows a record with its calls to providers. [ForRecord] has the advice if its outcome is unknown. Otherwise
+// a person must choose among [LetterActions].
 type ShowRecord struct{ Claim dedup.ClaimID }
 
 // Arguments implements [Action].

@@ -129,6 +129,10 @@ func ForRecord(one store.RecordState) (choices []Advice) {
 	add(IfBookedByHand, store.ResolveCompleted)
 	add(IfGivenUp, store.ResolveFailed)
 	add(IfNoEffect, store.ResolveReopened)
-	add(IfOutcomeUnknown, store.ResolveRepeated)
+	if IsUnbooked(one) {
+		add(IfCauseFixed, store.ResolveRepeated)
+	} else {
+		add(IfOutcomeUnknown, store.ResolveRepeated)
+	}
 	return choices
 }

@@ -38,9 +38,7 @@ func OfDeferrals(now time.Time, all ...store.Deferrals) (needs []Need) {
 		}
 		add := func(kind Kind, age time.Duration) {
 			need := kind.state(one.Consumer, now.Add(-age), Age(age))
-			if need.Next = kind.next(one.RetryingClaim.String()); one.RetryingClaim.IsZero() { // a redriven letter without a key
-				need.Next = Unretried.next("")
-			}
+			need.Claim = one.RetryingClaim
 			needs = append(needs, need)
 		}
 		switch {

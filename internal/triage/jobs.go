@@ -59,7 +59,7 @@ func (f Facts) ofJobs() []Need {
 		if f.Interrupted[one.Name] && !one.Shadow {
 			needs = slices.DeleteFunc(needs, func(other Need) bool { return other.Kind == JobFailed && other.Whose == one.Name })
 			needs = append(needs, Need{
-				Kind: JobFailed, Whose: one.Name, What: "a run was interrupted, and may be half done", Next: UnknownOutcomes.next(one.Name),
+				Kind: JobFailed, Whose: one.Name, What: "a run was interrupted, and may be half done", Interrupted: true,
 			})
 		}
 	}
@@ -96,7 +96,9 @@ func ofJob(now time.Time, name string, said []store.Reported) (needs []Need) {
 		needs = append(needs, JobRetrying.state(name, retrying, Age(now.Sub(retrying))))
 	}
 	if last.Failed {
-		needs = append(needs, JobFailed.state(name, last.Ended))
+		failed := JobFailed.state(name, last.Ended)
+		failed.RunFor = last.For
+		needs = append(needs, failed)
 	}
 	return needs
 }

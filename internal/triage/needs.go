@@ -1,7 +1,8 @@
 // Package triage holds the diagnostics that the service, the metrics, the command and the console share: the rules of what
-// needs an operator (rules.go), what they are applied to (facts.go), how (needs.go, deferrals.go, sagas.go, jobs.go, pauses.go and restore.go), and their
-// log (journal.go); the causes of dead letters (causes.go), errors without their data (pattern.go), the forecasts and
+// needs an operator (rules.go), what they are applied to (facts.go), and how (needs.go, deferrals.go, sagas.go, jobs.go, pauses.go and restore.go);
+// the causes of dead letters (causes.go), errors without their data (pattern.go), the forecasts and
 // results of redrives (prospects.go), the history of an intent (story.go), and commands as they are suggested (shell.go).
+// Package repair says what to do about them.
 package triage
 
 import (
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -24,25 +26,19 @@ type Need struct {
 	// latest arrived. Both may be zero.
 	Count int64
 	Since time.Time
-	// Next are the arguments of the command that shows more.
-	Next []string
+	// Claim is that of the deferred message that is being retried. It is zero for a redriven letter without a key.
+	Claim dedup.ClaimID
+	// RunFor is the scheduled time of a job's failed run. Interrupted means instead that a run has no known end.
+	RunFor      time.Time
+	Interrupted bool
 }
 
 // String is the need in one line.
 func (n Need) String() string { return n.Whose + ": " + n.What }
 
-// next returns the arguments of the rule's command.
-func (k Kind) next(subject string) []string {
-	words := strings.Fields(k.Rule().Next)
-	if at := slices.Index(words, Subject); at >= 0 {
-		words[at] = subject
-	}
-	return words
-}
-
 // state returns the need of a rule that is about a state. facts are for its sentence.
 func (k Kind) state(whose string, since time.Time, facts ...any) Need {
-	return Need{Kind: k, Whose: whose, What: fmt.Sprintf(k.Rule().says, facts...), Since: since, Next: k.next(whose)}
+	return Need{Kind: k, Whose: whose, What: fmt.Sprintf(k.Rule().says, facts...), Since: since}
 }
 
 // counted returns the need of a rule that counts things, or none if there are none.
@@ -54,7 +50,7 @@ func (k Kind) counted(whose string, count int64, since time.Time) []Need {
 	if count == 1 {
 		noun = k.Rule().one
 	}
-	return []Need{{k, whose, fmt.Sprint(count, " ", noun), count, since, k.next(whose)}}
+	return []Need{{Kind: k, Whose: whose, What: fmt.Sprint(count, " ", noun), Count: count, Since: since}}
 }
 
 // Needs applies the rules, and returns what they find in their order.

@@ -44,7 +44,7 @@ const (
 )
 
 // Rule is a condition that needs an operator. The log, `oncebox stuck`, `oncebox top`, the console and the gauge of the
-// alerts all show what [Facts.Needs] finds by these rules.
+// alerts all show what [Facts.Needs] finds by these rules. Package repair has the advice for each.
 type Rule struct {
 	// Kind is its name.
 	Kind Kind
@@ -54,20 +54,13 @@ type Rule struct {
 	Noun, one string
 	// says is the format of a state's sentence.
 	says string
-	// Next are the arguments of the command that shows more. [Subject] stands for what the need is about.
-	Next string
-	// Then tells an operator what follows from it, or what to do.
-	Then string
 	// Alert is its alert in docs/monitoring/alerts.yaml, and Runbook the anchor of its entry in docs/operations.md.
 	Alert, Runbook string
 	// Urgent means that work piles up, or that the books are wrong, for as long as it holds.
 	Urgent bool
-	// passing means that it holds for a moment in an ordinary restart.
-	passing bool
+	// Passing means that it holds for a moment in an ordinary restart.
+	Passing bool
 }
-
-// Subject is the placeholder in [Rule].Next.
-const Subject = "…"
 
 // Silent is how long after its last report a process counts as gone. Processes report every minute.
 const Silent = 3 * time.Minute
@@ -82,134 +75,103 @@ const (
 // Rules are all rules, starting with what may cost money. docs/operations.md lists them.
 var Rules = []Rule{{
 	Kind: UnknownOutcomes, Noun: "records with an unknown outcome", one: "record with an unknown outcome",
-	Next: "records list --consumer …", Alert: "OnceboxReconciliationsPending", Runbook: "unknown-outcomes",
-	Then: "A customer may have been charged. Providers remember a call only for a while.",
+	Alert: "OnceboxReconciliationsPending", Runbook: "unknown-outcomes",
 }, {
 	Kind: LateEffects, Noun: "steps that took effect after their undoing", one: "step that took effect after its undoing", Urgent: true,
-	Next: "dead list --forecast undone --consumer …", Alert: "OnceboxEffectAfterUndoing", Runbook: "effects-after-undoing",
-	Then: "The saga has turned back, and a payment or a reservation may still stand. Undo it by hand.",
+	Alert: "OnceboxEffectAfterUndoing", Runbook: "effects-after-undoing",
 }, {
 	Kind: GoneBack, says: "seems to have gone back, and no restore was begun: %s", Urgent: true,
-	Next: "restore begin --dry-run", Alert: goneBackAlert, Runbook: "restores",
-	Then: "Payments may be made again. Stop the services, and begin a restore. If nothing was lost, end it instead.",
+	Alert: goneBackAlert, Runbook: "restores",
 }, {
 	Kind: OpenRestore, says: "a restore is under way: timeouts, jobs, earlier retries and delayed messages (%d) wait until the replay has caught up, and you end it", Urgent: true,
-	Next: "restore end --dry-run", Alert: generalAlert, Runbook: "restores",
-	Then: "Replay the messages, and have the senders send again. Then end the restore.",
+	Alert: generalAlert, Runbook: "restores",
 }, {
 	Kind: PauseIgnored, says: "is paused, but a process still handles its messages", Urgent: true,
-	Next: "consumers --deployments", Alert: generalAlert, Runbook: "pauses",
-	Then: "That process may be of a release without pauses. Stop it, or upgrade it.",
+	Alert: generalAlert, Runbook: "pauses",
 }, {
 	Kind: PauseWindow, says: "a retry waits for the end of the pause, and %s", Urgent: true,
-	Next: "records list --status processing --consumer …", Alert: generalAlert, Runbook: "pauses",
-	Then: "Resume in time. After the window the call is not repeated, and you must find out its outcome.",
+	Alert: generalAlert, Runbook: "pauses",
 }, {
 	Kind: PauseDrops, says: "its backlog is past half of the retention: %s", Urgent: true,
-	Next: "consumers resume --dry-run …", Alert: generalAlert, Runbook: "pauses",
-	Then: "What the broker drops is never handled. Resume, or raise the broker's retention and restart a process.",
+	Alert: generalAlert, Runbook: "pauses",
 }, {
 	Kind: Paused, says: "is paused",
-	Next: "consumers resume --dry-run …", Alert: generalAlert, Runbook: "pauses",
-	Then: "Its messages and retries wait until you resume it. The trail says who has paused it, and why.",
+	Alert: generalAlert, Runbook: "pauses",
 }, {
 	Kind: ParkedSagas, Noun: "parked sagas", one: "parked saga",
-	Next: "saga list …", Alert: "OnceboxSagasParked", Runbook: "parked-sagas",
-	Then: "What they have done so far stays half done until you decide.",
+	Alert: "OnceboxSagasParked", Runbook: "parked-sagas",
 }, {
 	Kind: UntakenSagas, After: time.Minute, Noun: "sagas that no runner takes", one: "saga that no runner takes", Urgent: true,
-	Next: "saga list --live …", Alert: "OnceboxSagaRunnerMissing", Runbook: "sagas-without-a-runner",
-	Then: "No runner takes them. Start one that has their version.",
+	Alert: "OnceboxSagaRunnerMissing", Runbook: "sagas-without-a-runner",
 }, {
 	Kind: DeadMessages, Noun: "dead messages of the outbox", one: "dead message of the outbox", Urgent: true,
-	Next: "outbox parked --dead", Alert: "OnceboxMessagesDead", Runbook: "parked-messages",
-	Then: "The relay's retries are exhausted. Unless skipped, a message holds up the later ones of its key.",
+	Alert: "OnceboxMessagesDead", Runbook: "parked-messages",
 }, {
 	Kind: DeadLetters, Noun: "dead letters", one: "dead letter",
-	Next: "dead list --consumer …", Alert: generalAlert, Runbook: "dead-letters",
-	Then: "They are kept until you redrive or drop them.",
+	Alert: generalAlert, Runbook: "dead-letters",
 }, {
 	Kind: HeldKeys, Noun: "keys held by a dead letter", one: "key held by a dead letter", Urgent: true,
-	Next: "dead list --holding --consumer …", Alert: "OnceboxKeysHeldByLetters", Runbook: "held-keys",
-	Then: "Later messages of these keys wait until their dead letter is redriven or dropped.",
+	Alert: "OnceboxKeysHeldByLetters", Runbook: "held-keys",
 }, {
 	// Late events come singly, or in a burst.
 	Kind: StaleEntities, After: 15 * time.Minute, Noun: "entities whose messages are all stale", one: "entity whose messages are all stale", Urgent: true,
-	Next: "versions list --at-least 3 --consumer …", Alert: generalAlert, Runbook: "stale-messages",
-	Then: "Their messages are acked without running. If the applied version is too high, reset it.",
+	Alert: generalAlert, Runbook: "stale-messages",
 }, {
 	// A running process tends its deferred messages well within that time.
 	Kind: Unretried, After: 5 * time.Minute, says: "deferred messages are due, and no process has retried them for %s", Urgent: true,
-	Next: "doctor", Alert: "OnceboxDeferredUnretried", Runbook: "deferred-messages",
-	Then: "The database has their only copy. Start a process in which their consumer defers their topic.",
+	Alert: "OnceboxDeferredUnretried", Runbook: "deferred-messages",
 }, {
 	Kind: RetriesBehind, After: 15 * time.Minute, says: "retries of deferred messages are behind by %s",
-	Next: "story …", Alert: generalAlert, Runbook: "deferred-messages",
-	Then: "More are due than the processes can run. Raise DeferConfig.Concurrency, or start more processes.",
+	Alert: generalAlert, Runbook: "deferred-messages",
 }, {
 	// The default attempts are over in minutes.
 	Kind: LongDeferred, After: time.Hour, says: "a message has been deferred for %s",
-	Next: "story …", Alert: generalAlert, Runbook: "deferred-messages",
-	Then: "Later messages of their keys wait too. The consumer's log says why they fail.",
+	Alert: generalAlert, Runbook: "deferred-messages",
 }, {
 	Kind: Braking, says: "all messages fail, so only few are tried", Urgent: true,
-	Next: "dead causes --consumer …", Alert: "OnceboxBraking", Runbook: "all-messages-fail",
-	Then: "The consumer's log has the error. Restore what the handler needs: the first success ends the brake.",
+	Alert: "OnceboxBraking", Runbook: "all-messages-fail",
 }, {
 	Kind: Lagging, After: 15 * time.Minute, says: "is behind by %s", Urgent: true,
-	Next: "doctor", Alert: "OnceboxConsumerBehind", Runbook: "consumer-behind",
-	Then: "Look for a slow handler, or add workers.",
+	Alert: "OnceboxConsumerBehind", Runbook: "consumer-behind",
 }, {
 	Kind: JobAbandoned, After: Silent, says: "no process has looked after this job for %s, and a run is due", Urgent: true,
-	Next: "top", Alert: jobAlert, Runbook: "jobs",
-	Then: "Start the process that schedules it. If it was removed on purpose, say so with oncebox jobs retire.",
+	Alert: jobAlert, Runbook: "jobs",
 }, {
 	// Its threshold is the job's own: jobs.Config.WarnAfter.
 	Kind: JobHanging, says: "a run has lasted for %s, and seems to hang", Urgent: true,
-	Next: "records list --status processing --consumer …", Alert: jobAlert, Runbook: "jobs",
-	Then: "Later runs may wait for it. Find what it waits for, or restart its process.",
+	Alert: jobAlert, Runbook: "jobs",
 }, {
 	Kind: JobRetrying, After: 15 * time.Minute, says: "a run has been failing for %s, for a reason outside the job",
-	Next: "records list --status processing --consumer …", Alert: jobAlert, Runbook: "jobs",
-	Then: "Its record has the error. It is retried until what it needs is back.",
+	Alert: jobAlert, Runbook: "jobs",
 }, {
 	Kind: JobFailed, says: "its last run has failed",
-	Next: "records list --status failed --consumer …", Alert: jobAlert, Runbook: "jobs",
-	Then: "Its record has the error. Once the cause is fixed, oncebox jobs run runs it again.",
+	Alert: jobAlert, Runbook: "jobs",
 }, {
-	Kind: NoRelay, says: "messages wait for %s, and no relay is alive", Urgent: true, passing: true,
-	Next: "outbox status", Alert: "OnceboxRelayMissing", Runbook: "relay-behind",
-	Then: "Nothing is published, and nothing is lost. Start the service that runs the relay, or schedule the call of its function.",
+	Kind: NoRelay, says: "messages wait for %s, and no relay is alive", Urgent: true, Passing: true,
+	Alert: "OnceboxRelayMissing", Runbook: "relay-behind",
 }, {
 	Kind: SlowOutbox, After: time.Minute, says: "a message has waited for %s", Urgent: true,
-	Next: "outbox status", Alert: "OnceboxOutboxBehind", Runbook: "relay-behind",
-	Then: "Look at the broker, and at the relay's log.",
+	Alert: "OnceboxOutboxBehind", Runbook: "relay-behind",
 }, {
 	// A message that fails now and then leaves by itself.
 	Kind: BlockedMessages, After: time.Minute, Noun: "messages that can't be published", one: "message that can't be published", Urgent: true,
-	Next: "outbox parked", Alert: generalAlert, Runbook: "parked-messages",
-	Then: "The broker has not accepted them, and later messages of their keys wait too. The relay keeps trying.",
+	Alert: generalAlert, Runbook: "parked-messages",
 }, {
 	Kind: HeldStream, After: time.Minute, says: "its messages have waited for %s behind %s", Urgent: true,
-	Next: "doctor", Alert: generalAlert, Runbook: "long-transactions",
-	Then: "A stream is read only up to the oldest open transaction that has written. Let that finish, or end it.",
+	Alert: generalAlert, Runbook: "long-transactions",
 }, {
 	Kind: WrongClock, After: time.Hour, says: "its clock is %s %s that of a consumer",
-	Next: "doctor", Alert: generalAlert, Runbook: "wrong-clock",
-	Then: "If the store's clock is the wrong one, claims go that much too early, and duplicates may run.",
+	Alert: generalAlert, Runbook: "wrong-clock",
 }, {
 	Kind: Unswept, After: time.Hour, says: "%s were %s",
-	Next: "sweep status", Alert: "OnceboxCleanupStopped", Runbook: "clean-up",
-	Then: "Tables grow meanwhile. Start the service that runs the sweeper, or sweep once with oncebox sweep.",
+	Alert: "OnceboxCleanupStopped", Runbook: "clean-up",
 }, {
 	// A group may run once a day, and need not keep up with a short time limit.
 	Kind: UnreadStream, After: day, says: "this group has held back the clean-up of %s for %s",
-	Next: "consumers retire --dry-run …", Alert: generalAlert, Runbook: "retiring-a-consumer",
-	Then: "The stream grows meanwhile. Start the group's consumer. If that was removed, or has another Group now, retire the group.",
+	Alert: generalAlert, Runbook: "retiring-a-consumer",
 }, {
 	Kind: LongTransaction, After: 30 * time.Minute, says: "a transaction has been open for %s, and keeps space from being freed",
-	Next: "doctor", Alert: "OnceboxTransactionOpen", Runbook: "long-transactions",
-	Then: "Find its session in pg_stat_activity, and end it.",
+	Alert: "OnceboxTransactionOpen", Runbook: "long-transactions",
 }}
 
 // Rule returns the rule of that name, which must be one of the constants.

@@ -172,7 +172,7 @@ func withWaits(s *cli.Session, views []partView, facts triage.Facts) ([]partView
 		if at < 0 {
 			at, views = len(views), append(views, partView{SweepStateView: cli.SweepStateView{Part: one.Part}})
 		}
-		view := waitView{one.Whose, one.Why, cli.Instant(one.Since), s.Here(triage.CommandOf(one.Next...))}
+		view := waitView{one.Whose, one.Why, cli.Instant(one.Since), s.Here(repair.Line(repair.ForWait(one)))}
 		views[at].Waits = append(views[at].Waits, view)
 		rows = append(rows, []any{one.Part, view.Whose, cli.Since(facts.Whole.Now, one.Since), view.Why, view.Next})
 	}

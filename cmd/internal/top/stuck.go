@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -63,7 +64,7 @@ func waiting(now look) []waitingView {
 	for _, one := range now.Needs() {
 		rule := one.Kind.Rule()
 		views = append(views, waitingView{
-			string(one.Kind), cmp.Or(rule.Noun, one.What), one.Whose, max(one.Count, 1), cli.Instant(one.Since), triage.CommandOf(one.Next...), rule.URL(),
+			string(one.Kind), cmp.Or(rule.Noun, one.What), one.Whose, max(one.Count, 1), cli.Instant(one.Since), repair.Line(repair.ForNeed(one).Look), rule.URL(),
 		})
 	}
 	return views

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -97,7 +98,7 @@ func (w *watch) view(now look) View {
 		Jobs: jobs, Deferrals: deferrals(now), lacksOutbox: len(now.Outbox.Buckets) == 0,
 	}
 	for _, one := range now.Needs() {
-		view.Needs = append(view.Needs, needView{string(one.Kind), one.String(), cli.CommandIn(w.schema, triage.CommandOf(one.Next...)), one.Whose})
+		view.Needs = append(view.Needs, needView{string(one.Kind), one.String(), cli.CommandIn(w.schema, repair.Line(repair.ForNeed(one).Look)), one.Whose})
 	}
 	w.last = &whole
 	rates := w.reported(now)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/jobs"
@@ -68,7 +69,9 @@ func TestRules_TheRunbookListsThem(t *testing.T) {
 	require.Len(t, rows, len(triage.Rules))
 	for i, one := range triage.Rules {
 		cells := strings.Split(strings.Trim(rows[i], "| "), " | ")
-		command := strings.TrimSuffix(strings.TrimSuffix(one.Next, " "+triage.Subject), " --consumer")
+		claim := dedup.ClaimID{1}
+		next := repair.ForNeed(triage.Need{Kind: one.Kind, Whose: claim.String(), Claim: claim}).Look.Arguments()
+		command := strings.TrimSuffix(strings.TrimSuffix(strings.Join(next, " "), " "+claim.String()), " --consumer")
 		require.Equal(t, []string{"`" + string(one.Kind) + "`", "`oncebox " + command + "`", "`" + one.Alert + "`"}, []string{cells[0], cells[2], cells[3]})
 		require.Contains(t, cells[4], "(#"+one.Runbook+")")
 		require.Contains(t, entries, one.Runbook)
