@@ -179,7 +179,7 @@ func (r *run) logNeeds(ctx context.Context) {
 
 func (r *run) lookOnce(ctx context.Context, journal *repair.Journal) {
 	asking, cancel := context.WithTimeout(ctx, startTimeout)
-	facts, err := triage.Gather(asking, r.db.store, store.ReportsCurrent)
+	facts, err := triage.Gather(asking, r.db.roles, store.ReportsCurrent)
 	cancel()
 	if err != nil { // the parts that work on the database log its outages
 		r.config.Logger.DebugContext(ctx, "service can't look at what needs an operator", "error", err)

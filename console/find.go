@@ -51,7 +51,7 @@ func (c *Console) pageOf(ctx context.Context, id dedup.ClaimID) (string, error) 
 	if _, err := c.findSaga(ctx, id); !errors.Is(err, store.ErrNoSaga) {
 		return "saga", err
 	}
-	story, err := triage.StoryOf(ctx, c.store, id)
+	story, err := triage.StoryOf(ctx, c.roles, id)
 	if len(story.Moments()) == 0 {
 		return "", err
 	}

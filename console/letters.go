@@ -44,7 +44,7 @@ func (v *visit) grouping(ctx context.Context, consumer string) (grouping, error)
 		key = digest(consumer, l.mark)
 	}
 	return v.groupings.get(ctx, key, func(ctx context.Context) (grouping, error) {
-		causes, more, err := triage.Causes(ctx, v.store, triage.Selection{Consumer: consumer})
+		causes, more, err := triage.Causes(ctx, v.roles, triage.Selection{Consumer: consumer})
 		g, sums := grouping{More: more, at: l.Now, pulse: link("pulse", "seen", l.mark)}, make(map[store.Prospect]int)
 		for _, one := range causes {
 			g.Causes, g.letters = append(g.Causes, cause{one, triage.Shares(one.Forecasts)}), g.letters+int64(len(one.Forecasts))
@@ -164,7 +164,7 @@ func (v *visit) holding(ctx context.Context, which store.LetterQuery) error {
 		More bool
 	}
 	selection := triage.Selection{Consumer: which.Consumer, Holding: true}
-	err := selection.Each(ctx, v.store, pageSize+1, func(one store.Forecast) { body.Rows = append(body.Rows, one) })
+	err := selection.Each(ctx, v.roles, pageSize+1, func(one store.Forecast) { body.Rows = append(body.Rows, one) })
 	if err != nil {
 		return err
 	}
@@ -195,7 +195,7 @@ func (v *visit) letter(ctx context.Context) error {
 		return err
 	}
 	if !letter.ClaimID.IsZero() {
-		story, err := triage.StoryOf(ctx, v.store, letter.ClaimID)
+		story, err := triage.StoryOf(ctx, v.roles, letter.ClaimID)
 		if err != nil {
 			return err
 		}

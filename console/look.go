@@ -33,7 +33,7 @@ func (c *Console) look(ctx context.Context) (look, error) {
 		var down []string
 		beside.Go(func() { // on a second connection, while letters are counted
 			if l.Outbox, _, outboxErr = triage.OutboxOf(ctx, c.roles); outboxErr == nil {
-				l.reports, outboxErr = triage.ReportsOf(ctx, c.store, "", store.ReportsCurrent)
+				l.reports, outboxErr = triage.ReportsOf(ctx, c.roles, "", store.ReportsCurrent)
 			}
 			if outboxErr == nil {
 				down, outboxErr = c.unavailableTopics(ctx, l.Outbox)

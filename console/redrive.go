@@ -136,7 +136,7 @@ func (v *visit) shown(ctx context.Context) (forecasts []store.Forecast, err erro
 		if f.check("consumer", which.Consumer != ""); f.err != nil {
 			return nil, f.err
 		}
-		err = which.Each(ctx, v.store, int(count), func(one store.Forecast) { forecasts = append(forecasts, one) })
+		err = which.Each(ctx, v.roles, int(count), func(one store.Forecast) { forecasts = append(forecasts, one) })
 		slices.Reverse(forecasts)
 	}
 	if err == nil && (len(forecasts) == 0 || seen(forecasts) != f.Get("seen")) {

@@ -90,7 +90,7 @@ func (v *visit) resolve(ctx context.Context) error {
 	if f.err != nil {
 		return f.err
 	}
-	story, err := triage.StoryOf(ctx, v.store, id)
+	story, err := triage.StoryOf(ctx, v.roles, id)
 	if err != nil {
 		return err
 	}

@@ -75,7 +75,7 @@ func (v *visit) story(ctx context.Context) error {
 
 // storyOf is the page of one intent.
 func (v *visit) storyOf(ctx context.Context, id dedup.ClaimID) error {
-	story, err := triage.StoryOf(ctx, v.store, id)
+	story, err := triage.StoryOf(ctx, v.roles, id)
 	if err != nil {
 		return err
 	}

@@ -62,7 +62,7 @@ func addressOf(config *pgx.ConnConfig) Address {
 
 func (f *Facts) fromStore(ctx context.Context, st Store) (err error) {
 	found := roles.Of(st)
-	if f.Reports, err = triage.ReportsOf(ctx, st, "", store.ReportsCurrent); err != nil {
+	if f.Reports, err = triage.ReportsOf(ctx, found, "", store.ReportsCurrent); err != nil {
 		return err
 	}
 	if f.Overview, err = st.Overview(ctx); err != nil {

@@ -104,7 +104,7 @@ func (h *Health) probe(ctx context.Context) error {
 
 // look returns the troubles of a usable store.
 func (h *Health) look(ctx context.Context) []Trouble {
-	facts, err := triage.Gather(ctx, h.store, store.ReportsCurrent)
+	facts, err := triage.Gather(ctx, h.roles, store.ReportsCurrent)
 	h.silent.Log(ctx, h.config.Logger, err, "store's state can't be read", "store's state can be read again")
 	if err != nil {
 		return []Trouble{{Kind: StateUnknown}}

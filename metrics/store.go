@@ -66,9 +66,10 @@ func (m *Metrics) WatchStore(st Store, config StoreConfig) error {
 			*one.value = one.usual
 		}
 	}
+	found := roles.Of(st)
 	c := &storeCollector{
-		store: st, config: config, descs: newStoreDescs(), consumers: newNamed(m.maxNames, itself),
-		turn: make(chan struct{}, 1), sagas: map[string]bool{}, journal: repair.NewJournal(roles.Of(st), logs.Or(config.Logger)),
+		roles: found, config: config, descs: newStoreDescs(), consumers: newNamed(m.maxNames, itself),
+		turn: make(chan struct{}, 1), sagas: map[string]bool{}, journal: repair.NewJournal(found, logs.Or(config.Logger)),
 	}
 	if err := m.registerer.Register(c); err != nil {
 		return fmt.Errorf("watch store: %w", err)
@@ -78,7 +79,7 @@ func (m *Metrics) WatchStore(st Store, config StoreConfig) error {
 
 // storeCollector caches its last read. It caches failures too, to spare a struggling store a query per scrape.
 type storeCollector struct {
-	store     Store
+	roles     *roles.Store
 	config    StoreConfig
 	descs     *storeDescs
 	consumers *named[string]
@@ -112,7 +113,7 @@ func (c *storeCollector) Collect(to chan<- prometheus.Metric) {
 func (c *storeCollector) look() []prometheus.Metric {
 	ctx, cancel := context.WithTimeout(context.Background(), c.config.Timeout)
 	defer cancel()
-	facts, err := triage.Gather(ctx, c.store, store.ReportsCurrent)
+	facts, err := triage.Gather(ctx, c.roles, store.ReportsCurrent)
 	if err != nil {
 		return []prometheus.Metric{gauge(c.descs.up, 0)}
 	}

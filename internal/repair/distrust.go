@@ -162,7 +162,7 @@ func leasedByName(ctx context.Context, st *roles.Store) (map[string]bool, error)
 			leased[one.Consumer] = leased[one.Consumer] || deployment.Leased
 		}
 	}
-	reports, err := triage.ReportsOf(ctx, st.Watched, "", store.ReportsCurrent)
+	reports, err := triage.ReportsOf(ctx, st, "", store.ReportsCurrent)
 	for _, one := range reports {
 		leased[one.Consumer.Name] = leased[one.Consumer.Name] || one.Settings.Path != "transactional"
 	}

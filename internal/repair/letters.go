@@ -88,7 +88,7 @@ func (l Letters) start(ctx context.Context, st *roles.Store, by Order, wanted fu
 
 func oldestFirst(ctx context.Context, st *roles.Store, which triage.Selection, wanted func(store.Forecast) bool) (ids [][16]byte, err error) {
 	var all []store.Forecast
-	err = which.Each(ctx, triage.LettersOf(st), math.MaxInt, func(one store.Forecast) {
+	err = which.Each(ctx, st, math.MaxInt, func(one store.Forecast) {
 		if wanted == nil || wanted(one) { // without its texts, since there may be a million
 			all = append(all, store.Forecast{Letter: store.StoredLetter{ID: one.Letter.ID, FirstAt: one.Letter.FirstAt}, FailedBefore: one.FailedBefore})
 		}

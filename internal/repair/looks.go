@@ -28,7 +28,7 @@ func (a ListLetters) Arguments() []string {
 
 // Find returns up to limit letters, the newest first. The store needs the roles Repairs and Forecasting.
 func (a ListLetters) Find(ctx context.Context, st *roles.Store, limit int) (found []store.Forecast, err error) {
-	err = a.Selection.Each(ctx, triage.LettersOf(st), limit, func(one store.Forecast) { found = append(found, one) })
+	err = a.Selection.Each(ctx, st, limit, func(one store.Forecast) { found = append(found, one) })
 	return found, err
 }
 

@@ -21,7 +21,7 @@ type Readers struct{ reports []store.Reported }
 
 // FindReaders reads the reports. The store needs the role Watched.
 func FindReaders(ctx context.Context, st *roles.Store) (Readers, error) {
-	reports, err := triage.ReportsOf(ctx, st.Watched, "", store.ReportsDistinct)
+	reports, err := triage.ReportsOf(ctx, st, "", store.ReportsDistinct)
 	return Readers{reports}, err
 }
 

@@ -80,10 +80,7 @@ func (a Resolve) Do(ctx context.Context, st *roles.Store) (answered bool, err er
 	if err != nil {
 		return false, err
 	}
-	return ending.Resolve(ctx, st.Resolver, record, store.Resolution{
-		ClaimID: a.Claim, Seen: a.Version, Generation: record.Record.Generation, Verb: a.Verb,
-		Retention: record.Consumer.Retention, Who: a.Who, Why: a.Why,
-	})
+	return ending.Resolve(ctx, st, record, ending.Decision(record, a.Verb, a.Who, a.Why))
 }
 
 // MayRepeat returns until when an intent can run again with the same provider keys; zero if no end is known. Errors:

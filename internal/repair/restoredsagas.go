@@ -80,7 +80,7 @@ func (a DecideRestoredSagas) Plan(ctx context.Context, st *roles.Store) (Restore
 		return plan, err
 	}
 	hasLetter := make(map[letter.Step]bool)
-	err = triage.Selection{}.Each(ctx, triage.LettersOf(st), math.MaxInt, func(one store.Forecast) {
+	err = triage.Selection{}.Each(ctx, st, math.MaxInt, func(one store.Forecast) {
 		if step, ok := letter.StepOf(one.Letter.Reason); ok {
 			hasLetter[letter.Step{Instance: step.Instance, Name: step.Name, Undoing: step.Undoing}] = true
 		}

@@ -15,18 +15,10 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Letters is the part of a store that lists dead letters and forecasts their redrives.
+// Letters is the part of a store that [Causes] and [Selection.Each] need.
 type Letters interface {
 	store.Forecasting
 	ListLetters(ctx context.Context, which store.LetterQuery, limit int) ([]store.StoredLetter, error)
-}
-
-// LettersOf returns that part of a store, which must have it.
-func LettersOf(st *roles.Store) Letters {
-	return struct {
-		store.Forecasting
-		roles.LetterLister
-	}{st.Forecasting, st.LetterLister}
 }
 
 // Newest is the maximum number of letters that [Causes] groups.
@@ -67,7 +59,7 @@ func (c Cause) Selection(prospect store.Prospect) Selection {
 }
 
 // Causes groups the [Newest] letters of a selection, largest group first. more reports whether older letters exist.
-func Causes(ctx context.Context, st Letters, which Selection) (causes []Cause, more bool, err error) {
+func Causes(ctx context.Context, st *roles.Store, which Selection) (causes []Cause, more bool, err error) {
 	var all []store.Forecast
 	err = which.Each(ctx, st, Newest+1, func(one store.Forecast) { all = append(all, one) })
 	if err != nil {
@@ -135,7 +127,7 @@ func (s Selection) Flags() (flags []string) {
 // filtering by them reads every letter that the other fields select.
 //
 // A Cause that none of those letters has may be an ID of release a31056e4, whose causes are wider.
-func (s Selection) Each(ctx context.Context, st Letters, limit int, visit func(store.Forecast)) error {
+func (s Selection) Each(ctx context.Context, st *roles.Store, limit int, visit func(store.Forecast)) error {
 	var current, former bool
 	err := s.each(ctx, st, limit, visit, func(one store.StoredLetter) bool {
 		has := CauseID(one) == s.Cause
@@ -149,7 +141,7 @@ func (s Selection) Each(ctx context.Context, st Letters, limit int, visit func(s
 	return s.each(ctx, st, limit, visit, func(one store.StoredLetter) bool { return formerCauseID(one) == s.Cause })
 }
 
-func (s Selection) each(ctx context.Context, st Letters, limit int, visit func(store.Forecast), hasCause func(store.StoredLetter) bool) error {
+func (s Selection) each(ctx context.Context, st *roles.Store, limit int, visit func(store.Forecast), hasCause func(store.StoredLetter) bool) error {
 	query := store.LetterQuery{Consumer: s.Consumer, Class: s.Class, Topic: s.Topic, Before: s.Until} // each id comes after the zero BeforeID
 	byForecast := s.Prospect != "" || s.Holding
 	for more := true; more && limit > 0; {
@@ -157,7 +149,7 @@ func (s Selection) each(ctx context.Context, st Letters, limit int, visit func(s
 		if s.Cause == "" && !byForecast {
 			page = min(page, limit)
 		}
-		letters, err := st.ListLetters(ctx, query, page)
+		letters, err := st.LetterLister.ListLetters(ctx, query, page)
 		if err != nil || len(letters) == 0 {
 			return err
 		}
@@ -169,7 +161,7 @@ func (s Selection) each(ctx context.Context, st Letters, limit int, visit func(s
 		if !byForecast {
 			letters = letters[:min(len(letters), limit)]
 		}
-		forecasts, err := st.Forecast(ctx, letters)
+		forecasts, err := st.Forecasting.Forecast(ctx, letters)
 		if err != nil {
 			return err
 		}

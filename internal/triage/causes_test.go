@@ -17,6 +17,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/internal/testing/roundtrips"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -105,7 +106,7 @@ func TestCauses_AreOfTheNewestAndSelectWhatWasSeen(t *testing.T) {
 SELECT gen_random_uuid(), gen_random_uuid(), last_at - (n + 1) / 400 * interval '1 s', 1, consumer, class,
        CASE WHEN n <= 30 THEN 'no tariff ' || n ELSE 'customer ' || n || ' is unknown' END, topic, n, metadata, payload
 FROM dead_letter, generate_series(1, 10100) AS n WHERE topic = 'orders'`)
-	causes, more, err := triage.Causes(t.Context(), b.reader, triage.Selection{})
+	causes, more, err := triage.Causes(t.Context(), roles.Of(b.reader), triage.Selection{})
 	require.NoError(t, err)
 	require.True(t, more)
 	var said []string
@@ -117,7 +118,7 @@ FROM dead_letter, generate_series(1, 10100) AS n WHERE topic = 'orders'`)
 	b.quarantine("billing", "orders", "no tariff 31")
 	for _, cause := range causes[:2] {
 		ids := make(map[[16]byte]bool)
-		require.NoError(t, cause.Selection(store.Runs).Each(t.Context(), b.reader, 20_000, func(one store.Forecast) { ids[one.Letter.ID] = true }))
+		require.NoError(t, cause.Selection(store.Runs).Each(t.Context(), roles.Of(b.reader), 20_000, func(one store.Forecast) { ids[one.Letter.ID] = true }))
 		require.Len(t, ids, len(cause.Forecasts))
 	}
 }
@@ -127,7 +128,7 @@ func TestSelection_TakesTheIDOfACauseFromAnEarlierRelease(t *testing.T) {
 	b := setup(t)
 	selected := func(pattern string) (reasons []string) {
 		sum := sha256.Sum256([]byte(dedup.JoinParts("billing", "permanent", "orders", pattern)))
-		require.NoError(t, triage.Selection{Cause: hex.EncodeToString(sum[:6])}.Each(t.Context(), b.reader, 10, func(one store.Forecast) {
+		require.NoError(t, triage.Selection{Cause: hex.EncodeToString(sum[:6])}.Each(t.Context(), roles.Of(b.reader), 10, func(one store.Forecast) {
 			reasons = append(reasons, one.Letter.Reason)
 		}))
 		return reasons

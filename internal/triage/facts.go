@@ -47,21 +47,20 @@ type Store interface {
 }
 
 // Gather reads the facts, with the given set of reports, in a few short queries.
-func Gather(ctx context.Context, st Store, reports store.ReportSet) (f Facts, err error) {
-	found := roles.Of(st)
-	if f.Whole, err = st.Overview(ctx); err != nil {
+func Gather(ctx context.Context, st *roles.Store, reports store.ReportSet) (f Facts, err error) {
+	if f.Whole, err = st.Watched.Overview(ctx); err != nil {
 		return f, err
 	}
-	if f.Outbox, err = st.State(ctx); err != nil {
+	if f.Outbox, err = st.StateReader.State(ctx); err != nil {
 		return f, err
 	}
-	if f.Deferrals, err = DeferralsOf(ctx, found); err != nil {
+	if f.Deferrals, err = DeferralsOf(ctx, st); err != nil {
 		return f, err
 	}
 	if f.Reports, err = ReportsOf(ctx, st, "", reports); err != nil {
 		return f, err
 	}
-	return f, f.Complete(ctx, found)
+	return f, f.Complete(ctx, st)
 }
 
 // Complete reads the other facts, once Whole, Outbox and Reports are set.
@@ -89,10 +88,10 @@ func (f *Facts) CountBlocked(ctx context.Context, st *roles.Store) (err error) {
 const mostReports = 1000
 
 // ReportsOf is [store.ReportFinder].FindReports. On a store without that role it searches the newest page of reports.
-func ReportsOf(ctx context.Context, st store.Watched, consumer string, which store.ReportSet) ([]store.Reported, error) {
-	if finder := roles.Of(st).ReportFinder; finder != nil {
-		return finder.FindReports(ctx, consumer, which)
+func ReportsOf(ctx context.Context, st *roles.Store, consumer string, which store.ReportSet) ([]store.Reported, error) {
+	if st.ReportFinder != nil {
+		return st.ReportFinder.FindReports(ctx, consumer, which)
 	}
-	page, err := st.Reports(ctx, mostReports)
+	page, err := st.Watched.Reports(ctx, mostReports)
 	return slices.DeleteFunc(page, func(one store.Reported) bool { return consumer != "" && one.Consumer.Name != consumer }), err
 }

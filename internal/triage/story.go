@@ -16,8 +16,8 @@ import (
 // Stories is the part of a store that [StoryOf] reads.
 type Stories interface {
 	Letters
-	FindRecord(ctx context.Context, id dedup.ClaimID) (store.RecordState, error)
-	Trail(ctx context.Context, which store.TrailQuery, limit int) ([]store.TrailEntry, error)
+	store.RecordLister
+	store.Auditing
 }
 
 // Story is all that is stored about one intent.
@@ -34,31 +34,31 @@ type Story struct {
 }
 
 // StoryOf returns the story of a claim; one without moments if nothing is stored.
-func StoryOf(ctx context.Context, st Stories, claim dedup.ClaimID) (story Story, err error) {
+func StoryOf(ctx context.Context, st *roles.Store, claim dedup.ClaimID) (story Story, err error) {
 	const most = 100
 	if claim.IsZero() { // which would select all
 		return story, nil
 	}
-	standings, err := st.Standings(ctx, []dedup.ClaimID{claim})
+	standings, err := st.Forecasting.Standings(ctx, []dedup.ClaimID{claim})
 	if err != nil {
 		return story, err
 	}
 	story.Standing = standings[0]
-	switch record, err := st.FindRecord(ctx, claim); {
+	switch record, err := st.RecordLister.FindRecord(ctx, claim); {
 	case err == nil:
 		story.Record = &record
 	case !errors.Is(err, store.ErrNoClaim):
 		return story, err
 	}
-	letters, err := st.ListLetters(ctx, store.LetterQuery{ClaimID: claim}, most)
+	letters, err := st.LetterLister.ListLetters(ctx, store.LetterQuery{ClaimID: claim}, most)
 	if err == nil && len(letters) > 0 {
-		story.Letters, err = st.Forecast(ctx, letters)
+		story.Letters, err = st.Forecasting.Forecast(ctx, letters)
 	}
 	if err == nil {
-		story.Trail, err = st.Trail(ctx, store.TrailQuery{ClaimID: claim}, most)
+		story.Trail, err = st.Auditing.Trail(ctx, store.TrailQuery{ClaimID: claim}, most)
 	}
 	if err == nil {
-		story.Deferred, err = DeferredOf(ctx, roles.Of(st), claim)
+		story.Deferred, err = DeferredOf(ctx, st, claim)
 	}
 	return story, err
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
@@ -33,7 +34,7 @@ func TestGrants_RolesOfSchema11WorkBeforeAndAfterMigration12(t *testing.T) {
 		require.ErrorIs(t, err, want)
 		_, err = st.StaleEntities(ctx, store.StaleQuery{}, 1)
 		require.ErrorIs(t, err, want)
-		_, err = triage.Gather(ctx, st.reader, store.ReportsCurrent)
+		_, err = triage.Gather(ctx, roles.Of(st.reader), store.ReportsCurrent)
 		require.NoError(t, err)
 	}
 	check(store.ErrNoTables)

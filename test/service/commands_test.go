@@ -22,6 +22,7 @@ import (
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/doctor"
 	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -129,7 +130,7 @@ func (s *shop[Tx]) redrive(letter store.Forecast, asNew bool) error {
 }
 
 func (s *shop[Tx]) needs() (all map[triage.Kind]string) {
-	facts, err := triage.Gather(s.t.Context(), s.Store(), store.ReportsCurrent)
+	facts, err := triage.Gather(s.t.Context(), roles.Of(s.Store()), store.ReportsCurrent)
 	require.NoError(s.t, err)
 	all = make(map[triage.Kind]string)
 	for _, one := range facts.Needs() {

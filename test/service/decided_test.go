@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/roles"
 	commands "github.com/oncebox/oncebox/internal/sagas/ending"
 	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/saga"
@@ -35,7 +36,7 @@ func (s *shop[Tx]) decide(letter store.Forecast, verb store.Verb) bool {
 	s.t.Helper()
 	found, err := s.Store().FindRecord(s.t.Context(), letter.Letter.ClaimID)
 	require.NoError(s.t, err)
-	answered, err := commands.Resolve(s.t.Context(), s.Store(), found, store.Resolution{
+	answered, err := commands.Resolve(s.t.Context(), roles.Of(s.Store()), found, store.Resolution{
 		ClaimID: found.ClaimID, Seen: found.Record.LockVersion, Generation: found.Record.Generation, Verb: verb, Retention: time.Hour, Who: "ann", Why: "has looked",
 	})
 	require.NoError(s.t, err)

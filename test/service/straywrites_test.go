@@ -16,6 +16,7 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/broker/sqlqueue"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -84,7 +85,7 @@ func checkStrayWrites[Tx any](s *shop[Tx], inTx func(context.Context, Tx) error,
 		require.NoError(t, err)
 		require.NoError(t, errorOf(next.Middleware(handler)(msg)))
 		s.until("the doctor can see "+name, func() bool {
-			reports, err := triage.ReportsOf(t.Context(), s.Store(), name, store.ReportsDistinct)
+			reports, err := triage.ReportsOf(t.Context(), roles.Of(s.Store()), name, store.ReportsDistinct)
 			require.NoError(t, err)
 			return slices.ContainsFunc(reports, func(one store.Reported) bool {
 				return one.Link.Units > 20 && one.Link.Unused == 0 && one.Link.Outside == (warnings > 0)

@@ -3,7 +3,6 @@ package repair
 import (
 	"context"
 	"fmt"
-	"math"
 	"regexp"
 	"strings"
 
@@ -53,19 +52,6 @@ func (f letterFlags) selection() (which triage.Selection, err error) {
 	return which, err
 }
 
-// allLetters is no limit.
-const allLetters = math.MaxInt
-
-// eachLetter visits up to limit letters, the newest first.
-func eachLetter(ctx context.Context, s *cli.Session, st triage.Letters, which triage.Selection, limit int, visit func(store.Forecast)) error {
-	found := false
-	err := which.Each(ctx, st, limit, func(one store.Forecast) { found = true; visit(one) })
-	if err != nil || found {
-		return err
-	}
-	return s.Knows(ctx, which.Consumer)
-}
-
 type causeView struct {
 	Cause     string      `json:"cause"`
 	Consumer  string      `json:"consumer"`
@@ -102,7 +88,7 @@ func causesCommand() *cobra.Command {
 	}
 	flags.add(command)
 	command.Flags().IntVar(&limit, "limit", 20, "maximum number of causes to list")
-	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st triage.Letters, _ []string) error {
+	return cli.Reads(command, func(ctx context.Context, s *cli.Session, _ triage.Letters, _ []string) error {
 		which, err := flags.selection()
 		if err != nil {
 			return err
@@ -110,7 +96,7 @@ func causesCommand() *cobra.Command {
 		if limit < 1 {
 			return cli.WrongUse("--limit is less than 1")
 		}
-		causes, older, err := triage.Causes(ctx, st, which)
+		causes, older, err := triage.Causes(ctx, s.Roles(), which)
 		if err == nil && len(causes) == 0 {
 			if err = s.Knows(ctx, which.Consumer); err == nil {
 				return s.Print([]causeView{}, "no dead letters")

@@ -60,7 +60,7 @@ func serveConsole(command *cobra.Command, s *cli.Session, st console.Roles, port
 		}
 		return attr
 	}
-	pages, err := console.NewFor(named(st, s.Database), console.Config{
+	pages, err := console.NewFor(named(s, st), console.Config{
 		Name: s.Name(),
 		Who:  func(*http.Request) string { return who },
 		May: func(_ string, action console.Action) bool {
@@ -83,12 +83,11 @@ func serveConsole(command *cobra.Command, s *cli.Session, st console.Roles, port
 }
 
 // named returns a store whose commands name its database, when that is one of several.
-func named(st console.Roles, database string) console.Roles {
-	found := *roles.Of(st)
-	if database == "" || found.Advising == nil {
-		return st
+func named(s *cli.Session, st console.Roles) console.Roles {
+	found := *s.Roles()
+	if s.Database != "" && found.Advising != nil {
+		found.Advising = namedAdvice{found.Advising, s.Database}
 	}
-	found.Advising = namedAdvice{found.Advising, database}
 	return struct {
 		console.Roles
 		roles.Carrier

@@ -113,12 +113,12 @@ func StoryCommand() *cobra.Command {
 		Long: "Show an intent's history: its claim, calls, deferred messages, dead letters and audit trail. Errors\nare masked as in `oncebox dead causes`.\n\n" + fmt.Sprintf(cli.ByKeyOrID, "story"),
 	}
 	of.Add(command)
-	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st triage.Stories, args []string) error {
+	return cli.Reads(command, func(ctx context.Context, s *cli.Session, _ triage.Stories, args []string) error {
 		id, err := of.ClaimOr(command, args)
 		if err != nil {
 			return err
 		}
-		story, err := triage.StoryOf(ctx, st, id)
+		story, err := triage.StoryOf(ctx, s.Roles(), id)
 		if err != nil {
 			return err
 		}

@@ -82,7 +82,7 @@ func (t *topOf) watch(ctx context.Context, command *cobra.Command, flags topFlag
 	frames := screen{keeps: func(view View) { t.see(view, nil) }}
 	one := cli.On(ctx, command, t.Database)
 	for ctx.Err() == nil {
-		err := cli.InSession(one, func(s *cli.Session, st watched) error { return top(ctx, st, frames, flags.in(s)) })
+		err := cli.InSession(one, func(s *cli.Session, _ watched) error { return top(ctx, s.Roles(), frames, flags.in(s)) })
 		if ctx.Err() != nil {
 			return
 		}

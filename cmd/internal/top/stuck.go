@@ -39,8 +39,8 @@ func StuckCommand() *cobra.Command {
 			"A group of a Postgres stream is listed once it has held back the clean-up for a day. For shorter and\n" +
 			"harmless waits, see `oncebox sweep status`.",
 	}
-	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st watched, _ []string) error {
-		now, err := triage.Gather(ctx, st, store.ReportsCurrent)
+	return cli.Reads(command, func(ctx context.Context, s *cli.Session, _ watched, _ []string) error {
+		now, err := triage.Gather(ctx, s.Roles(), store.ReportsCurrent)
 		if err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -41,8 +42,8 @@ func Command() *cobra.Command {
 	}
 	command.Flags().DurationVar(&flags.every, "every", 2*time.Second, "refresh interval")
 	command.Flags().BoolVar(&flags.once, "once", false, "take two samples, print one frame and exit")
-	cli.Reads(command, func(ctx context.Context, s *cli.Session, st watched, _ []string) error {
-		return top(ctx, st, screen{Page: s.Page, terminal: cli.IsTerminal(s.Out)}, flags.in(s))
+	cli.Reads(command, func(ctx context.Context, s *cli.Session, _ watched, _ []string) error {
+		return top(ctx, s.Roles(), screen{Page: s.Page, terminal: cli.IsTerminal(s.Out)}, flags.in(s))
 	})
 	one := command.RunE
 	command.RunE = func(command *cobra.Command, args []string) error {
@@ -66,7 +67,7 @@ type watched = triage.Store
 
 // top draws a frame after each poll. A failed poll is shown and retried, since operators watch top precisely when the
 // database is in trouble.
-func top(ctx context.Context, st watched, on screen, flags topFlags) error {
+func top(ctx context.Context, st *roles.Store, on screen, flags topFlags) error {
 	seen := watch{schema: flags.schema}
 	first, err := lookAt(ctx, st)
 	if err != nil {
@@ -113,7 +114,7 @@ const lookTimeout = 10 * time.Second
 // look is the result of one poll.
 type look = triage.Facts
 
-func lookAt(ctx context.Context, st watched) (look, error) {
+func lookAt(ctx context.Context, st *roles.Store) (look, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	return triage.Gather(ctx, st, store.ReportsAll)

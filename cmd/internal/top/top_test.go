@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -118,7 +119,7 @@ func TestTop_GoesOnWhenALookFailsAndLeavesTheTerminalAsItWas(t *testing.T) {
 	defer cancel()
 	var out bytes.Buffer
 	st := &flaky{stop: cancel, drawn: func() bool { return strings.Count(out.String(), "server is gone") == 2 }}
-	require.NoError(t, top(ctx, st, screen{Page: cli.Page{Out: &out}, terminal: true}, topFlags{every: time.Millisecond}))
+	require.NoError(t, top(ctx, roles.Of(st), screen{Page: cli.Page{Out: &out}, terminal: true}, topFlags{every: time.Millisecond}))
 	text := out.String()
 	require.True(t, strings.HasPrefix(text, openScreen))
 	require.True(t, strings.HasSuffix(text, closeScreen))

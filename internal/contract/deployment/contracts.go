@@ -87,7 +87,7 @@ func (all *contracts) decode(rows []store.Contract) error {
 }
 
 func (all contracts) adoptReports(ctx context.Context, st *roles.Store) error {
-	reports, err := triage.ReportsOf(ctx, st.Watched, "", store.ReportsDistinct)
+	reports, err := triage.ReportsOf(ctx, st, "", store.ReportsDistinct)
 	for _, one := range slices.Backward(reports) {
 		if one.Consumer.Shadow {
 			all.observers[one.Consumer.Name] = one

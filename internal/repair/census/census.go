@@ -107,7 +107,7 @@ func (c *Census) readPauses(ctx context.Context, st *roles.Store) error {
 }
 
 func (c *Census) readReports(ctx context.Context, st *roles.Store) error {
-	reports, err := triage.ReportsOf(ctx, st.Watched, "", store.ReportsCurrent)
+	reports, err := triage.ReportsOf(ctx, st, "", store.ReportsCurrent)
 	for _, one := range slices.Backward(reports) {
 		if one.Settings.Job != nil || one.Settings.Front == "schedule" {
 			c.Others[one.Consumer.Name] = "job"

@@ -285,7 +285,7 @@ func (u unexplained) String() string {
 func (r *reconciliation) resolve(ctx context.Context, one store.RecordState, verb store.Verb, differences []Difference) error {
 	resolved := false
 	if verb != "" && !r.order.Dry {
-		_, err := ending.Resolve(ctx, r.store.Resolver, one, ending.Decision(one, verb, r.order.Who, r.order.Why))
+		_, err := ending.Resolve(ctx, r.store, one, ending.Decision(one, verb, r.order.Who, r.order.Why))
 		if err != nil && !errors.Is(err, dedup.ErrLeaseLost) { // else it has changed meanwhile
 			return err
 		}

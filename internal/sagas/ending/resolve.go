@@ -19,20 +19,19 @@ import (
 
 // Resolve stores an operator's decision about a record. If that ends a command whose saga waits, it answers the saga in the same
 // transaction, since no delivery will. It finds the command in its dead letter. The errors are those of st.
-func Resolve(ctx context.Context, st store.Resolver, record store.RecordState, decision store.Resolution) (answered bool, err error) {
+func Resolve(ctx context.Context, st *roles.Store, record store.RecordState, decision store.Resolution) (answered bool, err error) {
 	var write func(context.Context) error
-	found := roles.Of(st)
-	receivesCommands := found.Repairs != nil && found.Sagas != nil && found.Appender != nil
+	receivesCommands := st.Repairs != nil && st.Sagas != nil && st.Appender != nil
 	if receivesCommands && ends(record, decision.Verb) {
-		command, paired, err := commandOf(ctx, found.Repairs, record.ClaimID)
+		command, paired, err := commandOf(ctx, st.Repairs, record.ClaimID)
 		if err != nil {
 			return false, fmt.Errorf("read the command, to answer its saga: %w", err)
 		}
 		if command != nil {
-			write = func(ctx context.Context) error { return answer(ctx, found, record.Consumer, command, paired, decision) }
+			write = func(ctx context.Context) error { return answer(ctx, st, record.Consumer, command, paired, decision) }
 		}
 	}
-	err = st.Resolve(ctx, decision, write)
+	err = st.Resolver.Resolve(ctx, decision, write)
 	return err == nil && write != nil, err
 }
 
