@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -33,15 +33,12 @@ func (v *visit) consumers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	all, err := v.roles.Lifecycle.Contracts(ctx)
+	all, err := note.Consumers(ctx, v.roles.Lifecycle)
 	if err != nil && !errors.Is(err, store.ErrNoTables) {
 		return err
 	}
 	var paused, others []subscriber
 	for _, stored := range all {
-		if strings.HasPrefix(stored.Consumer, " ") { // a record of the whole store
-			continue
-		}
 		var signed contract.Contract
 		if err := json.Unmarshal(stored.Terms, &signed); err != nil {
 			return fmt.Errorf("read the contract of %q: %w", stored.Consumer, err)
@@ -86,39 +83,50 @@ const (
 
 // pauseOrResume ends the pause that the page has shown, or begins one if it has shown none.
 func (v *visit) pauseOrResume(ctx context.Context) error {
-	f, st := &v.form, v.roles.Lifecycle
-	order, shown := lifecycle.Order{Consumer: f.Get("consumer"), Who: v.who, Why: f.why()}, f.instant("since")
-	if f.check("consumer", order.Consumer != ""); f.err != nil {
+	f := &v.form
+	name, by, shown := f.Get("consumer"), v.ordered(), f.instant("since")
+	f.check("consumer", name != "")
+	if f.err != nil {
 		return f.err
 	}
-	state, err := lifecycle.Read(ctx, st)
+	state, err := lifecycle.Read(ctx, v.roles.Lifecycle)
 	if err != nil {
 		return err
 	}
-	if !state.Paused[order.Consumer].Equal(shown) {
+	if !state.Paused[name].Equal(shown) {
 		return errChanged
 	}
+	if shown.IsZero() {
+		return v.pause(ctx, repair.PauseConsumer{Order: by, Consumer: name})
+	}
+	return v.start(ctx, &run{Noun: "consumer", Done: "resumed", Note: afterResume, action: Pause, total: 1, change: func(ctx context.Context, _ int) error {
+		return requireChange(repair.ResumeConsumer{Order: by, Consumer: name}.Do(ctx, v.roles))
+	}})
+}
+
+// pause shows a refusal at once, which a run could only count.
+func (v *visit) pause(ctx context.Context, action repair.PauseConsumer) error {
 	whole, err := v.store.Overview(ctx)
 	if err != nil {
 		return err
 	}
-	order.Now = whole.Now
-	do, done, note := lifecycle.Resume, "resumed", afterResume
-	if shown.IsZero() {
-		signed, err := lifecycle.ContractOf(ctx, st, order.Consumer)
-		if err != nil {
-			return err
-		}
-		if err := lifecycle.MayPause(signed, order.Now); err != nil {
-			return refusal{http.StatusConflict, "It can't be paused: " + err.Error() + "."}
-		}
-		do, done, note = lifecycle.Pause, "paused", afterPause
-	}
-	return v.start(ctx, &run{Noun: "consumer", Done: done, Note: note, action: Pause, total: 1, change: func(ctx context.Context, _ int) error {
-		changed, err := do(ctx, v.roles, order)
-		if err == nil && !changed {
-			return store.ErrChanged
-		}
+	signed, err := lifecycle.ContractOf(ctx, v.roles.Lifecycle, action.Consumer)
+	if err != nil {
 		return err
+	}
+	if err := lifecycle.MayPause(signed, whole.Now); err != nil {
+		return refusal{http.StatusConflict, "It can't be paused: " + err.Error() + "."}
+	}
+	return v.start(ctx, &run{Noun: "consumer", Done: "paused", Note: afterPause, action: Pause, total: 1, change: func(ctx context.Context, _ int) error {
+		result, err := action.Do(ctx, v.roles)
+		return requireChange(result.Changed, err)
 	}})
+}
+
+// requireChange returns [store.ErrChanged] if another operator was faster.
+func requireChange(changed bool, err error) error {
+	if err == nil && !changed {
+		return store.ErrChanged
+	}
+	return err
 }
