@@ -27,10 +27,17 @@ func (a RetryDeferred) Arguments() []string {
 
 // Plan counts the messages that Do would make due.
 func (a RetryDeferred) Plan(ctx context.Context, st *roles.Store) (int64, error) {
-	return st.DeferralOperator.RetryDeferred(ctx, store.DeferralOrder{Consumer: a.Consumer, ClaimID: a.Claim, Dry: true})
+	return a.run(ctx, st, true)
 }
 
 // Do returns the number of messages. It leaves out those that run, or that a dead letter holds. Errors are the store's.
 func (a RetryDeferred) Do(ctx context.Context, st *roles.Store) (int64, error) {
-	return st.DeferralOperator.RetryDeferred(ctx, store.DeferralOrder{Consumer: a.Consumer, ClaimID: a.Claim, Who: a.Who, Why: a.Why})
+	return a.run(ctx, st, false)
+}
+
+func (a RetryDeferred) run(ctx context.Context, st *roles.Store, dry bool) (int64, error) {
+	if err := needRole(st.DeferralOperator); err != nil {
+		return 0, err
+	}
+	return st.DeferralOperator.RetryDeferred(ctx, store.DeferralOrder{Consumer: a.Consumer, ClaimID: a.Claim, Who: a.Who, Why: a.Why, Dry: dry})
 }

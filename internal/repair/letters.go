@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -59,6 +60,9 @@ func (l Letters) addAsNewTo(line commandLine, asNew bool) commandLine {
 // start returns a run without its change. wanted, unless nil, narrows a selection. All letters are found before any is
 // changed, so that one that fails again is not taken twice.
 func (l Letters) start(ctx context.Context, st *roles.Store, by Order, wanted func(store.Forecast) bool) (run *LetterRun, err error) {
+	if err := cmp.Or(needRole(st.Repairs), needRole(st.Forecasting)); err != nil {
+		return nil, err
+	}
 	run = &LetterRun{store: st, seen: l.seen, sentAsNew: make(intentSet)}
 	add := func(id [16]byte, expect store.Prospect, until time.Time) {
 		if l.Limit == 0 || run.Len() < l.Limit {

@@ -39,6 +39,9 @@ func (a ResetOutbox) Arguments() []string {
 
 // Plan reads the state of the outbox.
 func (ResetOutbox) Plan(ctx context.Context, st *roles.Store) (OutboxReset, error) {
+	if err := needRole(st.Operator); err != nil {
+		return OutboxReset{}, err
+	}
 	state, err := st.Operator.State(ctx)
 	return OutboxReset{Before: state}, err
 }

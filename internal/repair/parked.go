@@ -66,6 +66,9 @@ func (a ChangeParked) appliesTo(state store.ParkedState) bool {
 
 // Plan returns what Do would do now.
 func (a ChangeParked) Plan(ctx context.Context, st *roles.Store) (plan ParkedResult, err error) {
+	if err := needRole(st.Operator); err != nil {
+		return plan, err
+	}
 	var wrongState []int64
 	add := func(one store.ParkedMessage) {
 		plan.Found++

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -54,6 +55,9 @@ func (a Resolve) Arguments() []string {
 // Plan returns the record, also with a refusal: [ErrOtherVersion], [ErrNotUnresolved], or an error of [MayRepeat]. Other
 // errors are the store's, such as [store.ErrNoClaim].
 func (a Resolve) Plan(ctx context.Context, st *roles.Store) (store.RecordState, error) {
+	if err := cmp.Or(needRole(st.Repairs), needRole(st.Resolver)); err != nil {
+		return store.RecordState{}, err
+	}
 	record, err := st.Repairs.FindRecord(ctx, a.Claim)
 	if err != nil {
 		return record, err

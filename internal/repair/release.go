@@ -40,6 +40,9 @@ func (a Release) Do(ctx context.Context, st *roles.Store) (LetterResult, error) 
 
 // Start implements [LetterAction].
 func (a Release) Start(ctx context.Context, st *roles.Store, dry bool) (*LetterRun, error) {
+	if err := needRole(st.Releasing); err != nil {
+		return nil, err
+	}
 	run, err := a.start(ctx, st, a.Order, nil)
 	if err != nil {
 		return nil, err

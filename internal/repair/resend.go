@@ -57,6 +57,9 @@ func (a Resend) Do(ctx context.Context, st *roles.Store) (LetterResult, error) {
 
 // Start is as in [LetterAction].
 func (a Resend) Start(ctx context.Context, st *roles.Store, dry bool) (run *ResendRun, err error) {
+	if err := needRole(st.Operator); err != nil {
+		return nil, err
+	}
 	run = &ResendRun{Sent: make(map[Outage]int), action: a, dry: dry}
 	causes := make(map[[16]byte]Outage)
 	exhausted := Letters{Selection: triage.Selection{Class: dedup.ClassExhausted}}

@@ -75,6 +75,9 @@ func (a DecideSagas) Do(ctx context.Context, st *roles.Store) ([]SagaMove, error
 }
 
 func (a DecideSagas) each(ctx context.Context, st *roles.Store, step func(context.Context, *roles.Store, int) (SagaMove, error)) ([]SagaMove, error) {
+	if err := needRole(st.Sagas); err != nil {
+		return nil, err
+	}
 	var moves []SagaMove
 	var failures []error
 	for i := range a.Instances {
