@@ -43,3 +43,11 @@ func TestKeysID_IsTheClaimOfAServicesType(t *testing.T) {
 		require.Equal(t, want.String()+"\n", out, errOut)
 	}
 }
+
+func TestKeys_AListIsNotTakenForItsFirstLine(t *testing.T) {
+	t.Parallel()
+	for input, want := range map[string]int{"# the order\norder-1": 1, "order-1\norder-2\n": 1, "order-1\r\n\r\n": 0} {
+		status, _, _ := execute(t, input, "keys", "id", "--consumer", "billing")
+		require.Equal(t, want, status, input)
+	}
+}

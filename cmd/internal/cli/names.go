@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -128,9 +129,14 @@ func OneClaim(command *cobra.Command, args []string) error {
 
 // ReadKey reads a key from standard input. at is its stable time as a flag has it, or empty.
 func ReadKey(command *cobra.Command, scope, at string) (dedup.Key, error) {
-	line, err := bufio.NewReader(io.LimitReader(inputOf(command), dedup.MaxLongIDBytes+2)).ReadString('\n')
+	input := bufio.NewReader(io.LimitReader(inputOf(command), dedup.MaxLongIDBytes+2))
+	line, err := input.ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
 		return dedup.Key{}, fmt.Errorf("read key: %w", err)
+	}
+	rest, _ := input.Peek(input.Buffered()) // only what has arrived: a person who types a key does not end the input
+	if len(bytes.TrimSpace(rest)) > 0 {
+		return dedup.Key{}, errors.New("standard input has more than one line: give one key, and no comment or title")
 	}
 	key := dedup.Key{Scope: scope, ID: strings.TrimRight(line, "\r\n")}
 	if _, err := key.Canonical(); err != nil { // a user's name, and not yet its scope
