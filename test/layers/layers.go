@@ -98,8 +98,8 @@ var layers = []*layer{
 	},
 	{
 		name: "command", servers: allBrokers, programs: forBrokers,
-		packages: "cmd/oncebox cmd/internal/... doctor/... test/operations/hygiene",
-		subjects: "cmd/internal/... doctor/...",
+		packages: "cmd/oncebox cmd/internal/... doctor/... internal/repair/... test/operations/hygiene test/operations/repairs",
+		subjects: "cmd/internal/... doctor/... internal/repair/...",
 	},
 	{
 		name: "design", servers: "postgres mongodb mongodb-sharded redis dynamodb", // the document is compared with each store
@@ -148,6 +148,7 @@ var writtenFor = map[string]map[string]string{
 	"console":               {"test/operations/console": "Test", "cmd/oncebox": "TestConsole_"},
 	"metrics":               {"test/operations/monitoring": "Test"},
 	"internal/triage":       {"test/operations/monitoring": "Test", "test/operations/session": "Test", "cmd/oncebox": "Test"},
+	"internal/repair/...":   {"cmd/oncebox": "Test", "console": "Test", "test/operations/console": "Test", "test/random/restores": "Test"},
 	"cmd/internal/...":      {"cmd/oncebox": "Test"},
 	"docs/...":              {"test/operations/monitoring": "TestRunbook_", "cmd/internal/design/chapters": "TestWrite_BriefLinks"},
 }
