@@ -39,8 +39,8 @@ func (c *Console) look(ctx context.Context) (look, error) {
 				down, outboxErr = c.unavailableTopics(ctx, l.Outbox)
 			}
 		})
-		if l.Overview, err = c.store.Overview(ctx); err == nil {
-			l.Deferrals, err = triage.DeferralsOf(ctx, c.roles)
+		if l.Deferrals, err = triage.DeferralsOf(ctx, c.roles); err == nil { // first, since such a message may become a letter
+			l.Overview, err = c.store.Overview(ctx)
 		}
 		beside.Wait()
 		if err = cmp.Or(err, outboxErr); err != nil {
