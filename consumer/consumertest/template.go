@@ -129,8 +129,8 @@ func (o *owner) newTemplate(ctx context.Context, dsn string, prepare prepareFunc
 	}
 	return name, run(ctx, dsn,
 		`ALTER DATABASE `+name+` ALLOW_CONNECTIONS false`,
-		// Those that prepare has left open. Others are the server's own, which it ends itself.
-		`SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = current_user AND datname = '`+name+`'`)
+		// Those that prepare has left open. Others are the server's own, which it ends itself. A group role may not end those of its login.
+		`SELECT set_config('role', 'none', true), pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = session_user AND datname = '`+name+`'`)
 }
 
 // makeTables makes those of oncebox, unless the service's own migrations have.
