@@ -3,13 +3,12 @@ package doctor
 import (
 	"context"
 	"fmt"
-	"net"
-	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/oncebox/oncebox/internal/pgshared/beside"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/migrations"
@@ -53,11 +52,8 @@ func GatherStore(ctx context.Context, st Store) (Facts, error) {
 
 // addressOf counts each server once, even if it is tried both with and without TLS.
 func addressOf(config *pgx.ConnConfig) Address {
-	servers := map[string]bool{net.JoinHostPort(config.Host, strconv.Itoa(int(config.Port))): true}
-	for _, next := range config.Fallbacks {
-		servers[net.JoinHostPort(next.Host, strconv.Itoa(int(next.Port)))] = true
-	}
-	return Address{Servers: len(servers), ConnectTimeout: config.ConnectTimeout}
+	address := beside.AddressOf(config)
+	return Address{Servers: len(address.Servers), ConnectTimeout: address.ConnectTimeout}
 }
 
 func (f *Facts) fromStore(ctx context.Context, st Store) (err error) {

@@ -38,11 +38,11 @@ var (
 
 var clients = []client{
 	{
-		module: "github.com/jackc/pgx/v5/pgxpool", kind: "Pool", opens: []string{"New", "NewWithConfig"},
+		module: "github.com/jackc/pgx/v5/pgxpool", kind: "Pool", opens: []string{"New", "New2", "NewWithConfig"},
 		runs: []string{"Acquire", "AcquireFunc", "Begin", "BeginTx", "CopyFrom", "Exec", "Query", "QueryRow", "SendBatch"},
 	},
 	{module: "database/sql", kind: "DB", opens: []string{"Open", "OpenDB"}, runs: runsOfSQL},
-	{module: "github.com/jackc/pgx/v5/stdlib", opens: []string{"OpenDB", "OpenDBFromPool"}, runs: runsOfSQL},
+	{module: "github.com/jackc/pgx/v5/stdlib", opens: []string{"OpenDB", "OpenDB2", "OpenDBFromPool"}, runs: runsOfSQL},
 	{
 		module: "github.com/jmoiron/sqlx", kind: "DB", runs: runsOfSQLX,
 		opens: []string{"Connect", "ConnectContext", "MustConnect", "MustOpen", "NewDb", "Open"},
