@@ -195,57 +195,6 @@ func (c FoundClaim) Forgettable() error {
 	return nil
 }
 
-// Standing is what a store knows of a dead letter's intent.
-type Standing struct {
-	// Claim is its claim on the transactional path; nil for none.
-	Claim *FoundClaim
-	// Record is its record on the leased path; nil for none. Calls are those that were made for it.
-	Record *HeldRecord
-	Calls  []MadeCall
-	// Forgotten is the result of [Sweeping].Forgotten for the consumer.
-	Forgotten time.Time
-}
-
-// Holds returns [ErrChanged] unless the letter and its prospect match the order's Until and Expect.
-func (o LetterOrder) Holds(letter StoredLetter, prospect Prospect) error {
-	switch {
-	case !o.Until.IsZero() && letter.LastAt.After(o.Until):
-		return fmt.Errorf("%w: its message has failed again", ErrChanged)
-	case o.Expect == "", o.Expect == prospect, o.Expect == Unsendable && prospect.Sent():
-		return nil
-	}
-	return fmt.Errorf("%w: its forecast is %s now", ErrChanged, prospect)
-}
-
-// Allows returns nil if the letter's intent may run again, and otherwise [ErrClaimTaken], [ErrKeyTaken] or
-// [ErrChanged]. After nil, the store must remove the claim, and open and release the next generation of a terminal
-// record, so that the next delivery runs it.
-func (o RedriveOrder) Allows(letter StoredLetter, known Standing) error {
-	prospect, _ := known.Prospect(letter)
-	if err := o.Holds(letter, prospect); err != nil {
-		return err
-	}
-	switch {
-	case prospect.Sent(), o.AsNew && prospect.OnlyAsNew():
-		return nil
-	case prospect == KeyTaken && o.AsNew:
-		return ErrKeyTaken
-	case prospect == Undone:
-		return undoneError{}
-	default:
-		return fmt.Errorf("%w: %s", ErrClaimTaken, refusals[prospect])
-	}
-}
-
-var refusals = map[Prospect]string{
-	AlreadyDone:    "another message of this intent was handled, or its record is completed",
-	PartlyDone:     "a call to a provider may have had an effect",
-	TooOld:         "it is older than what was forgotten, or its record is gone",
-	InProgress:     "it is in progress",
-	OutcomeUnknown: "its record is to be resolved first",
-	KeyTaken:       "its key belongs to another intent",
-}
-
 // Resending is how long after its last delivery a broker may drop a message as a duplicate. JetStream does so within
 // its duplicate window, 2 minutes by default. If a stream's window exceeds Resending, redrive only letters older than
 // that window.
