@@ -19,7 +19,7 @@ type Premise string
 const (
 	IfCauseFixed     Premise = "the cause of the failure, or of the pause, is fixed"
 	IfKeyFixed       Premise = "the consumer now finds a key in the message"
-	IfSentAgain      Premise = "the producer has sent the message again, with a key of its own"
+	IfSentAgain      Premise = "the message is a retry, or the producer has sent it again with a key of its own"
 	IfBookedByHand   Premise = "the books are put right by hand"
 	IfNoEffect       Premise = "the intent is known to have had no effect"
 	IfOutcomeUnknown Premise = "nobody can tell whether the intent has taken effect"

@@ -3,6 +3,7 @@ package repair
 import (
 	"fmt"
 
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/roles"
 	sagaletter "github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/internal/stored/parked"
@@ -31,6 +32,9 @@ func forLetters(st *roles.Store, one store.Forecast, which Letters) Advice {
 	case store.NoKey:
 		return Advice{IfKeyFixed, runAgain(st, which, false)}
 	case store.TooOld:
+		if one.Letter.Class == dedup.ClassKeyReused { // a run would take the key of the other message
+			return Advice{IfSentAgain, Drop{Letters: which}}
+		}
 		return Advice{IfNoEffect, runAgain(st, which, true)}
 	case store.OutcomeUnknown, store.InProgress, store.PartlyDone, store.WindowOver:
 		return Advice{Action: ShowRecord{one.Letter.ClaimID}}
@@ -72,7 +76,7 @@ func LetterText(advice Advice) string {
 		"":             {"", "nothing is left to do"},
 		IfCauseFixed:   {"fix the cause, then: ", "cause is fixed"},
 		IfKeyFixed:     {"fix the producer, or Config.Key, then: ", "key is fixed"},
-		IfSentAgain:    {"have it sent again with a key of its own, then: ", "sent again"},
+		IfSentAgain:    {"unless it is a retry, have it sent again with a key of its own, then: ", "sent again"},
 		IfBookedByHand: {"put the books right by hand, then: ", "put right by hand"},
 		IfNoEffect:     {"it may have been handled long ago: look for its effect; if there is none: ", "has no effect"},
 	}[advice.If]
@@ -117,6 +121,8 @@ func WordsFor(one store.Forecast) Words {
 		return Words{"will stay: went through, not booked", "The payment or other call has succeeded, and its writes have failed. Fix the cause, then book it within the provider's window."}
 	case one.Prospect == store.OutcomeUnknown && parked.IsSuperseded(one.Letter.Reason):
 		return Words{"will stay: a later version was applied", "It may have taken effect, and can't run again. Check with the provider, then complete or fail the record."}
+	case one.Prospect == store.TooOld && one.Letter.Class == dedup.ClassKeyReused:
+		return Words{WordsOf(store.TooOld).Short, "Another message had its key, and that claim may have been swept. If this one is a retry of that, a run repeats the effect, so drop it."}
 	case triage.IsLateEffect(one.Letter):
 		return Words{"will stay: took effect after its undoing", "The saga has turned back from this step, and its effect may still stand. Look at the receiver, undo by hand what is left, and then drop the letter."}
 	case sagaletter.Says(one.Letter.Reason, sagaletter.ErrRefusedAfterAll):

@@ -6,7 +6,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -16,5 +18,15 @@ func TestWords_AreThereForEachProspect(t *testing.T) {
 		words := repair.WordsOf(one)
 		require.NotEmpty(t, words.Why, one)
 		require.Equal(t, !one.Sent() && one != store.Gone, strings.HasPrefix(words.Short, "will stay"), one)
+	}
+}
+
+func TestForLetter_NeverAdvisesToRunTheRetryUnderAReusedKey(t *testing.T) {
+	t.Parallel()
+	letter := store.StoredLetter{DeadLetter: store.DeadLetter{Class: dedup.ClassKeyReused}}
+	for _, prospect := range []store.Prospect{store.KeyTaken, store.TooOld} {
+		advice := repair.ForLetter(new(roles.Store), store.Forecast{Letter: letter, Prospect: prospect})
+		require.IsType(t, repair.Drop{}, advice.Action)
+		require.Contains(t, repair.LetterText(advice), "unless it is a retry")
 	}
 }
