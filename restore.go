@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/internal/restore/whole"
 )
@@ -21,7 +22,7 @@ func (r *run) noticeRestore(ctx context.Context) {
 	}
 	if sign != "" {
 		r.config.Logger.ErrorContext(ctx, "the database seems to have gone back, and no restore was begun: payments may be made again", "sign", sign,
-			"next", "stop the services, and run `oncebox restore begin`; if nothing was lost, run `oncebox restore end`")
+			"next", "stop the services, and run "+repair.Mention(repair.BeginRestore{})+"; if nothing was lost, run "+repair.Mention(repair.EndRestore{}))
 	} else if err != nil {
 		r.config.Logger.DebugContext(ctx, "service can't look for signs of a restore", "error", err)
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -20,7 +21,7 @@ func cleanupChecks() []check {
 			Name: "never-swept", Severity: Wrong,
 			Means:  "The store has never been swept, so claims are never deleted",
 			Hurts:  "The store grows without bound, and becomes slower and more expensive",
-			Remedy: "Run a consumer.Sweeper in one of the services, or `oncebox sweep` every hour",
+			Remedy: "Run a consumer.Sweeper in one of the services, or " + repair.Mention(repair.Sweep{}) + " every hour",
 		}, func(f Facts, find finder) {
 			if f.oldestConsumer() < sweptWithin {
 				return
@@ -47,7 +48,7 @@ func cleanupChecks() []check {
 			Name: "consumer-behind", Severity: Risky,
 			Means:  "A consumer is behind by more than half its Retention, or has received no message for that long",
 			Hurts:  "The claims that its backlog needs are close to expiry. The sweeper delays their deletion by at most its Outage setting, and the store grows meanwhile",
-			Remedy: "Start the consumer, or run more processes. If it was removed, run `oncebox consumers retire`. If it is idle, ignore this",
+			Remedy: "Start the consumer, or run more processes. If it was removed, run " + repair.Mention(repair.RetireConsumer{}) + ". If it is idle, ignore this",
 		}, func(f Facts, find finder) {
 			for _, one := range f.Overview.Consumers {
 				if one.SeenAt.IsZero() || one.Shadow || f.Now.Sub(one.SeenAt) > forgottenAfter || triage.IsRetired(f.Reports, one.Name) || f.pauses.Has(one.Name) {

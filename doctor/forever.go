@@ -11,6 +11,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/oncebox/oncebox/internal/repair"
 )
 
 // Kept is a kind of row that the store holds.
@@ -40,7 +42,7 @@ SELECT parked_at AS at FROM (SELECT * FROM oncebox.outbox_parked ORDER BY id LIM
 SELECT min(completed_at) AS at FROM oncebox.idempotency_store WHERE failure_class = 'indeterminate'`},
 	{"versions of entities", "", "", `
 SELECT '-infinity'::timestamptz AS at WHERE pg_relation_size(to_regclass('oncebox.inbox_version')) > 0`},
-	{"outbox messages", "", "a relay or `oncebox sweep` deletes the published ones", `
+	{"outbox messages", "", "a relay or " + repair.Mention(repair.Sweep{}) + " deletes the published ones", `
 SELECT at FROM (SELECT at FROM oncebox.outbox_slot LIMIT 1) AS first WHERE at < oncebox.clock() - interval '2 days'`},
 }
 
@@ -50,7 +52,7 @@ func keptChecks() []check {
 			Name: "kept-for-ever", Severity: Advice,
 			Means:  "The store holds rows that no time limit removes",
 			Hurts:  "They take space, and any personal data in them stays",
-			Remedy: "Set Letters, Audit and Streams of the sweeper, or --letters, --audit and --streams of `oncebox sweep`, and KeepPublished of the relay. If a group holds a stream back, start its consumer, or run `oncebox consumers retire`. The others need an operator, or are digests",
+			Remedy: "Set Letters, Audit and Streams of the sweeper, or --letters, --audit and --streams of " + repair.Mention(repair.Sweep{}) + ", and KeepPublished of the relay. If a group holds a stream back, start its consumer, or run " + repair.Mention(repair.RetireConsumer{}) + ". The others need an operator, or are digests",
 		}, keptForEver},
 	}
 }

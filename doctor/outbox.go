@@ -1,6 +1,10 @@
 package doctor
 
-import "time"
+import (
+	"time"
+
+	"github.com/oncebox/oncebox/internal/repair"
+)
 
 func outboxChecks() []check {
 	return []check{
@@ -8,7 +12,7 @@ func outboxChecks() []check {
 			Name: "outbox-restored", Severity: Wrong,
 			Means:  "The outbox was copied from another server, for example by restoring a dump, and relays refuse it",
 			Hurts:  "No messages are published until an operator resets the outbox",
-			Remedy: "Stop all relays, then run `oncebox outbox reset`. Unpublished messages are sent when the relays restart",
+			Remedy: "Stop all relays, then run " + repair.Mention(repair.ResetOutbox{}) + ". Unpublished messages are sent when the relays restart",
 		}, func(f Facts, find finder) {
 			if f.Restored {
 				find("", "its transaction IDs come from another server")
@@ -38,7 +42,7 @@ func outboxChecks() []check {
 			Name: "outbox-dead", Severity: Risky,
 			Means:  "Messages in the outbox are dead, and are no longer retried",
 			Hurts:  "They block all later messages with the same ordering key",
-			Remedy: "Read the error in `oncebox outbox parked`, fix the cause, then run `oncebox outbox retry`. Otherwise `skip` or `drop` the messages",
+			Remedy: "Read the error in " + repair.Mention(repair.ListParked{}) + ", fix the cause, then run " + repair.Mention(repair.ChangeParked{Verb: repair.RetryParked}) + ". Otherwise `skip` or `drop` the messages",
 		}, func(f Facts, find finder) {
 			if f.Outbox.Dead > 0 {
 				find("", "%d messages", f.Outbox.Dead)

@@ -3,7 +3,9 @@ package doctor
 import (
 	"time"
 
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/triage"
+	"github.com/oncebox/oncebox/store"
 )
 
 // troubleChecks returns the checks for things that need an operator.
@@ -13,7 +15,7 @@ func troubleChecks() []check {
 			Name: "dead-letters", Severity: Risky,
 			Means:  "Messages were dead-lettered within the last day",
 			Hurts:  "These messages have not been handled, and more may fail",
-			Remedy: "Inspect them with `oncebox dead list`, fix the cause, then run `oncebox dead redrive`",
+			Remedy: "Inspect them with " + repair.Mention(repair.ListLetters{}) + ", fix the cause, then run " + repair.Mention(repair.Redrive{}),
 		}, func(f Facts, find finder) {
 			for _, one := range f.Overview.Consumers {
 				if ago := f.Now.Sub(one.LetterAt); one.Letters > 0 && ago < day {
@@ -25,7 +27,7 @@ func troubleChecks() []check {
 			Name: "dead-letters-left", Severity: Advice,
 			Means:  "Dead letters have been left for more than a day",
 			Hurts:  "These messages are still unhandled, and their claims cannot be swept",
-			Remedy: "Run `oncebox dead redrive` for those that are still needed, and `oncebox dead drop` for the rest",
+			Remedy: "Run " + repair.Mention(repair.Redrive{}) + " for those that are still needed, and " + repair.Mention(repair.Drop{}) + " for the rest",
 		}, func(f Facts, find finder) {
 			for _, one := range f.Overview.Consumers {
 				if ago := f.Now.Sub(one.LetterAt); one.Letters > 0 && ago >= day {
@@ -49,7 +51,7 @@ func troubleChecks() []check {
 			Name: "outcome-unknown", Severity: Risky,
 			Means:  "Effects outside the database have an unknown outcome",
 			Hurts:  "A payment may be charged but not booked, or booked but not charged. Later deliveries of these intents wait",
-			Remedy: "Check with the provider, then run `oncebox records complete`, `fail` or `release`; or run a consumer.Reconciliation",
+			Remedy: "Check with the provider, then run " + repair.Mention(repair.Resolve{Verb: store.ResolveCompleted}) + ", `fail` or `release`; or run a consumer.Reconciliation",
 		}, func(f Facts, find finder) {
 			for _, one := range f.Overview.Consumers {
 				if one.Stuck+one.Unresolved > 0 && !one.Shadow {
@@ -71,7 +73,7 @@ func troubleChecks() []check {
 			Name: "sagas-parked", Severity: Risky,
 			Means:  "Sagas have waited for an operator for more than an hour",
 			Hurts:  "They are half done: stock may be reserved, or money taken",
-			Remedy: "Run `oncebox saga list`, then look up each status under Parked sagas in docs/operations.md",
+			Remedy: "Run " + repair.Mention(repair.ListSagas{}) + ", then look up each status under Parked sagas in docs/operations.md",
 		}, func(f Facts, find finder) {
 			for _, one := range f.Overview.Consumers {
 				if ago := f.Now.Sub(one.ParkedAt); one.Parked > 0 && ago > time.Hour {

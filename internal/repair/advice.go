@@ -40,6 +40,9 @@ func Name(action Action) string {
 	return triage.CommandOf(arguments[:nameLength(arguments)]...)
 }
 
+// Mention is [Name] in backquotes.
+func Mention(action Action) string { return "`" + Name(action) + "`" }
+
 // nameLength counts the words before the first flag, up to the two of a subcommand.
 func nameLength(arguments []string) int {
 	if len(arguments) < 2 || strings.HasPrefix(arguments[1], "-") {

@@ -71,11 +71,3 @@ func Operator() string {
 	}
 	return ""
 }
-
-// ResolutionOf returns the order to resolve a record, provided that it has not changed.
-func ResolutionOf(one store.RecordState, verb store.Verb, o Order) store.Resolution {
-	return store.Resolution{
-		ClaimID: one.ClaimID, Seen: one.Record.LockVersion, Generation: one.Record.Generation, Verb: verb,
-		Retention: one.Consumer.Retention, Who: o.Who, Why: o.Why,
-	}
-}

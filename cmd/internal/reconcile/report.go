@@ -107,7 +107,7 @@ func (r *report) noteLimits() {
 	for _, why := range slices.Sorted(maps.Keys(r.view.Held)) {
 		counted(r.view.Held[why], "record stays", "records stay", "held: "+why)
 	}
-	counted(r.Unsent, "dead letter is", "dead letters are", "released, but not sent again: see `oncebox dead causes`")
+	counted(r.Unsent, "dead letter is", "dead letters are", "released, but not sent again: see "+repair.Mention(repair.ListCauses{}))
 	if r.Export.Gap != "" {
 		r.Note("the export is incomplete: %s", r.Export.Gap)
 	}

@@ -41,7 +41,7 @@ func retryDeferredCommand() *cobra.Command {
 		if err := s.Knows(ctx, consumer); err != nil {
 			return err
 		}
-		count, err := planOrDo(o, action.Plan, action.Do)(ctx, s.Roles())
+		count, err := cli.Perform(ctx, s, action, o.Dry)
 		if err != nil {
 			return err
 		}

@@ -111,7 +111,7 @@ func resetCommand() *cobra.Command {
 				return err
 			}
 		}
-		result, err := planOrDo(o, action.Plan, action.Do)(ctx, s.Roles())
+		result, err := cli.Perform(ctx, s, action, o.Dry)
 		if err != nil {
 			return err
 		}

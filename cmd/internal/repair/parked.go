@@ -162,7 +162,7 @@ func parkedOrder(command *cobra.Command, done string, action *repair.ChangeParke
 			}
 			action.Numbers = append(action.Numbers, number)
 		}
-		result, err := planOrDo(o, action.Plan, action.Do)(ctx, s.Roles())
+		result, err := cli.Perform(ctx, s, action, o.Dry)
 		if err != nil && !o.Dry && result.Found > 0 {
 			err = fmt.Errorf("after %d of %s: %w", len(result.Changed), cli.Counted(result.Found, "message"), err)
 		}

@@ -363,7 +363,7 @@ func decideCommand(verb sagaVerb) *cobra.Command {
 			}
 		}
 		action := repair.DecideSagas{Order: orderOf(o), Verb: verb.name, Instances: ids, Revisions: revisions}
-		moves, refused := planOrDo(o, action.Plan, action.Do)(ctx, s.Roles())
+		moves, refused := cli.Perform(ctx, s, action, o.Dry)
 		views, rows := []sagaMove{}, cli.Table{{"INSTANCE", "FROM", "TO"}}
 		for _, one := range moves {
 			view := sagaMove{one.Instance.String(), viewOfState(one.From), viewOfState(one.To)}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 
 	"github.com/oncebox/oncebox/internal/lifecycle"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/store"
@@ -51,7 +52,7 @@ func (r *Deployment) obey(ctx context.Context, state lifecycle.State) {
 		switch since, paused := state.Paused[one.Name]; {
 		case !one.Gate.Set(paused):
 		case paused:
-			one.Logger.WarnContext(ctx, "consumer is paused: its messages wait", "consumer", one.Name, "since", since, "next", "oncebox consumers resume")
+			one.Logger.WarnContext(ctx, "consumer is paused: its messages wait", "consumer", one.Name, "since", since, "next", repair.Name(repair.ResumeConsumer{}))
 		default:
 			one.Logger.InfoContext(ctx, "consumer is resumed", "consumer", one.Name)
 		}
@@ -62,7 +63,8 @@ func (r *Deployment) obey(ctx context.Context, state lifecycle.State) {
 func (r *Deployment) refusePaused(state lifecycle.State) (err error) {
 	for _, one := range r.Consumers {
 		if _, paused := state.Paused[one.Name]; paused {
-			err = errors.Join(err, fmt.Errorf("%s: is paused, which neither a function nor this broker can obey: first run `oncebox consumers resume`", mistake.Consumer(one.Name)))
+			err = errors.Join(err, fmt.Errorf("%s: is paused, which neither a function nor this broker can obey: first run %s",
+				mistake.Consumer(one.Name), repair.Mention(repair.ResumeConsumer{})))
 		}
 	}
 	return err

@@ -14,6 +14,7 @@ import (
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/rebuild"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/store"
@@ -177,7 +178,7 @@ func (c *Consumer) TellProgress(ctx context.Context, connection any) {
 		case unread > 0:
 			c.Logger.InfoContext(ctx, "rebuild is reading", "consumer", c.Name, "unread", unread)
 		default:
-			c.Logger.InfoContext(ctx, "rebuild has caught up", "consumer", c.Name, "next", "see `oncebox consumers` for its dead letters and deferred messages")
+			c.Logger.InfoContext(ctx, "rebuild has caught up", "consumer", c.Name, "next", "see "+repair.Mention(repair.ListConsumers{})+" for its dead letters and deferred messages")
 			return
 		}
 	}

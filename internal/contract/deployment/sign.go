@@ -15,6 +15,7 @@ import (
 	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/store"
 )
@@ -96,7 +97,8 @@ func (r *Deployment) hasQueueAlone(all contracts, d *Consumer) error {
 	}
 	for _, other := range slices.Sorted(maps.Keys(all.byName)) {
 		if r.named(other) == nil && reads(other) {
-			return fmt.Errorf("%s of another deployment reads its queue, so %s; if that one is gone, retire it with `oncebox consumers retire`, or Configure KeysMayChange", mistake.Consumer(other), harm)
+			return fmt.Errorf("%s of another deployment reads its queue, so %s; if that one is gone, retire it with %s, or Configure KeysMayChange",
+				mistake.Consumer(other), harm, repair.Mention(repair.RetireConsumer{}))
 		}
 	}
 	return nil
