@@ -44,10 +44,11 @@ func TestKeysID_IsTheClaimOfAServicesType(t *testing.T) {
 	}
 }
 
-func TestKeys_AListIsNotTakenForItsFirstLine(t *testing.T) {
+func TestKeys_AListIsNotTakenForItsFirstLineInSilence(t *testing.T) {
 	t.Parallel()
-	for input, want := range map[string]int{"# the order\norder-1": 1, "order-1\norder-2\n": 1, "order-1\r\n\r\n": 0} {
-		status, _, _ := execute(t, input, "keys", "id", "--consumer", "billing")
-		require.Equal(t, want, status, input)
+	for input, warns := range map[string]bool{"# the order\norder-1": true, "order-1\norder-2\n": true, "order-1\r\n\r\n": false} {
+		status, _, errOut := execute(t, input, "keys", "id", "--consumer", "billing")
+		require.Zero(t, status, input)
+		require.Equal(t, warns, strings.Contains(errOut, "more than one line"), input)
 	}
 }

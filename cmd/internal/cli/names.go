@@ -136,7 +136,7 @@ func ReadKey(command *cobra.Command, scope, at string) (dedup.Key, error) {
 	}
 	rest, _ := input.Peek(input.Buffered()) // only what has arrived: a person who types a key does not end the input
 	if len(bytes.TrimSpace(rest)) > 0 {
-		return dedup.Key{}, errors.New("standard input has more than one line: give one key, and no comment or title")
+		PageOf(command).Note("standard input has more than one line: only the first is taken, as the key")
 	}
 	key := dedup.Key{Scope: scope, ID: strings.TrimRight(line, "\r\n")}
 	if _, err := key.Canonical(); err != nil { // a user's name, and not yet its scope

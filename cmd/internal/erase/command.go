@@ -19,7 +19,7 @@ const help = `Erase one person's data from all tables, and list what remains.
 Pass each identifier of the person, such as a customer number, an address or a phone number. To keep them out
 of the process list and the shell's history, pass none, and give them on standard input, one on each line.
 You can give up to 100 identifiers, of at least four characters each. Standard input may be UTF-8 or UTF-16.
-A line that looks like a comment, a title or several identifiers is refused, unless it is in double quotes.
+A column's title, or an identifier with a comment after it, is refused unless the line is in double quotes.
 
 An identifier is found in upper and lower case, and inside these encodings, even if they are nested: JSON, URL and
 HTML escapes, Base64, hex, quoted-printable, gzip, zlib, UTF-16, Latin-1, protobuf, MessagePack, CBOR and Avro.
@@ -96,7 +96,7 @@ type findingView struct {
 
 func printResult(s *cli.Session, e *erasure.Result, dry bool) error {
 	if e.Restored != nil {
-		s.Note("published messages stay until `oncebox outbox reset`: %v", e.Restored)
+		s.Note("published messages stay until %s: %v", repair.Mention(repair.ResetOutbox{}), e.Restored)
 	}
 	whole := view{dry, e.Counts[erasure.Erased], e.Counts[erasure.Remains], e.Counts[erasure.NotSearched], e.Counts[erasure.NearMatch], e.Published, []findingView{}}
 	rows := cli.Table{{"RESULT", "WHAT", "ID", "IN", "WHY"}}
@@ -107,7 +107,7 @@ func printResult(s *cli.Session, e *erasure.Result, dry bool) error {
 			}
 			found := findingView{one.Outcome, one.Kind, one.ID, append([]string{}, one.Fields...), one.Stays, why(one)}
 			if e.Restored != nil && (one.Stays == store.StaysPublished || one.Stays == store.StaysUnpublished) {
-				found.Why = "the outbox was restored: run `oncebox outbox reset`, and wait for a relay"
+				found.Why = "the outbox was restored: run " + repair.Mention(repair.ResetOutbox{}) + ", and wait for a relay"
 			}
 			whole.Findings = append(whole.Findings, found)
 			rows = append(rows, []any{found.Result, found.Kind, found.ID, cli.OrDash(strings.Join(found.Fields, ",")), found.Why})
@@ -131,7 +131,7 @@ var reasons = map[store.Stay]string{
 	store.StaysUnpublished: "it is not published yet: wait for a relay",
 	store.StaysPublished:   "it shares a table with messages that are unpublished or in use: wait for a relay, or for a backup to end",
 	store.StaysRunning:     "its intent or saga has not ended: let it finish, or see `oncebox stuck`",
-	store.StaysUnresolved:  "its outcome is unknown: let its retry finish, or resolve it; see `oncebox records list`",
+	store.StaysUnresolved:  "its outcome is unknown: let its retry finish, or resolve it; see " + repair.Mention(repair.ListRecords{}),
 	store.StaysRedrivable:  "a redrive needs it: redrive or drop its dead letter",
 	store.StaysNeeded:      "services or reconcilers work with this field",
 	store.StaysForeign:     "the table is a broker's: delete the row once every group has read it",

@@ -36,9 +36,9 @@ var doubtfulLines = []struct {
 	pattern *regexp.Regexp
 	what    string
 }{
-	{regexp.MustCompile(`(^|\s)(#+|--)(\s|$)|(^|\s)//|\s#\pL{2}`), "a comment"},
+	{regexp.MustCompile(`\S\s+((#+|--)(\s|$)|//|#\pL{2})`), "a comment after its identifier"},
 	{regexp.MustCompile(`^[-*•]\s`), "the mark of a list"},
-	{regexp.MustCompile(`\S@\S+\s|\s\S+@\S|^\S*\pL[-_]\S*\d\S*\s+\S*\pL[-_]\S*\d`), "more than one identifier"},
+	{regexp.MustCompile(`^\S+@\S+\s+\S+@\S`), "more than one identifier"},
 	{regexp.MustCompile(`(?i)^(identifier|e-?mail|name|phone|address|(customer|user)([-_ ]?id)?)s?:?$`), "the title of a column"},
 }
 

@@ -42,8 +42,7 @@ func TestIdentifiers_ThatWouldFindNothingAreRefused(t *testing.T) {
 func TestIdentifiers_ALineThatIsNotPlainlyOneIsRefused(t *testing.T) {
 	t.Parallel()
 	for _, line := range []string{
-		"# not yet: bob-4712", "bob-4712 # her old number", "bob-4712 #old", "// done", "- bob-4712", "bob-4712 bob@example.com",
-		"bob@example.com, Bob", "Bob <bob@example.com>", "bob-4712, bob-4713", "Email", "customer_id",
+		"bob-4712 # her old number", "bob-4712 #old", "bob-4712 // done", "- bob-4712", "bob@example.com, bob@example.org", "Email", "customer_id",
 	} {
 		_, err := readIdentifiers(strings.NewReader("ana-4711\n" + line))
 		require.ErrorContains(t, err, "line 2 seems to have", line)
@@ -51,7 +50,7 @@ func TestIdentifiers_ALineThatIsNotPlainlyOneIsRefused(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []string{line}, got)
 	}
-	plain := []string{"#100234", "12 Main St #4", "+49 170 1234567", "DE89 3704 0044 0532", "https://example.com/ana", "Anna-Lena Meyer-Roth", "ana@example.com"}
+	plain := []string{"# request 2291", "Ana <ana@example.com>", "#100234", "12 Main St #4", "+49 170 1234567", "DE89 3704 0044 0532", "https://example.com/ana", "Anna-Lena Meyer-Roth", "ana@example.com"}
 	got, err := readIdentifiers(strings.NewReader(strings.Join(plain, "\n")))
 	require.NoError(t, err)
 	require.Equal(t, plain, got)
