@@ -43,15 +43,41 @@ func pausingAndRebuilding() []fact {
 				require.NoError(t, err)
 				require.Equal(t, next, found)
 				news, stop := b.lifecycle().WatchContract(t.Context(), " state", revision, time.Millisecond)
-				if news != nil {
-					<-news
-				}
+				b.hears(news)
 				stop()
 			}
 			entries, err := b.Repairs.Repaired(t.Context(), 10)
 			require.NoError(t, err)
 			require.Len(t, entries, 2)
 			require.Equal(t, store.RepairEntry{At: entries[0].At, Consumer: billing.Name, Verb: "pause", Who: "ann", Why: "wrong rates"}, entries[0])
+		}},
+		{"a watch of a contract hears of a later save", withLifecycle, func(t *testing.T, b bench) {
+			for revision := range int64(2) {
+				news, stop := b.lifecycle().WatchContract(t.Context(), " state", revision, watchEvery)
+				require.NoError(t, b.saveContract(contractOf(" state", revision+1, "orders")))
+				b.hears(news)
+				stop()
+			}
+		}},
+		{"claims go only in a sweep", withLifecycle, func(t *testing.T, b bench) {
+			require.False(t, b.Expires, "a store whose claims expire must not have the role store.Lifecycle")
+		}},
+		{"appending nothing sends nothing, as for a muted handler", withLifecycle | withUnits | withOutbox, func(t *testing.T, b bench) {
+			b.commit("1")
+			require.Empty(t, b.reader().read())
+		}},
+		{"a peek finds another consumer's claim by name, also a timed or a failed one", withLifecycle | withUnits, peeksAtOthers},
+		{"a consumer that is spared keeps its timed claims", withLifecycle | withUnits | withSweeping, func(t *testing.T, b bench) {
+			claim := claimFor(t, billing, dedup.Key{Scope: dedup.Global, ID: "1", At: b.now()})
+			b.finish(claim, "1")
+			b.sweepSparing()
+			held, _ := b.peek(claim)
+			require.NotNil(t, held)
+		}},
+		{"a consumer that is spared keeps its records", withLifecycle | withRecords | withSweeping, func(t *testing.T, b bench) {
+			claim := b.answered("1", store.Ending{})
+			b.sweepSparing()
+			b.recorded(claim, true)
 		}},
 		{"a peek sees only a claim that has committed", withLifecycle | withUnits, func(t *testing.T, b bench) {
 			claim := claimOf(t, "1")
@@ -81,5 +107,37 @@ func pausingAndRebuilding() []fact {
 			require.Nil(t, held)
 			require.WithinDuration(t, b.forgotten(), forgotten, 0)
 		}},
+	}
+}
+
+// sweepSparing sweeps all parts long after the retention, but spares billing.
+func (b bench) sweepSparing() {
+	b.t.Helper()
+	b.advance(2 * outage)
+	for _, part := range store.SweepParts() {
+		for done := false; !done; {
+			swept, err := b.Sweeping.Sweep(b.t.Context(), store.SweepOrder{Part: part, Rows: 1000, Outage: outage, Spare: billing.Name})
+			require.NoError(b.t, err)
+			done = swept.Done
+		}
+	}
+}
+
+func peeksAtOthers(t *testing.T, b bench) {
+	peek := func(claim store.Claim) *store.Held {
+		claim.Consumer.Retention = 0 // a rebuild knows only the name
+		held, _ := b.peek(claim)
+		return held
+	}
+	timed := claimFor(t, shipping, dedup.Key{Scope: dedup.Global, ID: "1", At: b.now()})
+	require.Nil(t, peek(timed), "the consumer has never run")
+	b.finish(timed, "1")
+	dead := claimFor(t, shipping, dedup.Key{Scope: dedup.Global, ID: "2"})
+	_, err := b.Inbox.Fail(t.Context(), failure(dead, dedup.ClassPermanent))
+	require.NoError(t, err)
+	for status, claim := range map[dedup.Status]store.Claim{dedup.Completed: timed, dedup.Failed: dead} {
+		held := peek(claim)
+		require.NotNil(t, held)
+		require.Equal(t, status, held.Record.Status)
 	}
 }

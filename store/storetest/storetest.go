@@ -15,6 +15,7 @@ package storetest
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -27,9 +28,8 @@ import (
 // Backend is a store under test. It must be empty and not shared between tests. Set the roles that it has,
 // and leave the others nil.
 type Backend struct {
-	// Inbox has the store's base role and, unless it embeds [store.NoTransactions], its transactions. The roles
-	// [store.Appender], [store.Forgetting], [store.Batches], [store.Distrusting] and those of the flow and service tiers
-	// are looked for in it, as consumers do.
+	// Inbox has the store's base role and, unless it embeds [store.NoTransactions], its transactions. All roles
+	// that no other field names are looked for in it, as consumers do.
 	Inbox store.Inbox
 	// Letters lists its dead letters.
 	Letters store.DeadLetters
@@ -103,6 +103,20 @@ type bench struct {
 	Backend
 	t       *testing.T
 	another func(t *testing.T) Backend // for a fact that needs several
+}
+
+// inInbox returns a role that the fact has named among its needs.
+func inInbox[Role any](b bench) Role { return b.Inbox.(Role) }
+
+// permitted expects that an operator's call has succeeded, unless it lacked rights: Inbox need only have those of a service.
+func (b bench) permitted(err error) bool {
+	b.t.Helper()
+	if errors.Is(err, store.ErrNoRights) {
+		b.t.Log("not tested, since Inbox lacks the rights:", err)
+		return false
+	}
+	require.NoError(b.t, err)
+	return true
 }
 
 // take claims and expects to get it.

@@ -86,11 +86,14 @@ var (
 	}}
 	flowTier = tier{"flow", []part{
 		{"Deferral", deferral}, {"DeferredLetters", deferredLetters}, {"Unclaimed", unclaimed}, {"Versions", versions}, {"Marks", marks},
-		{"StaleMessages", staleMessages},
+		{"StaleMessages", staleMessages}, {"ShowingDeferrals", showingDeferrals},
 	}}
 	serviceTier   = tier{"service", []part{{"Contracts", contracts}, {"Lifecycle", pausingAndRebuilding}}}
-	operatingTier = tier{"operating", slices.Concat(upkeepParts, recordRepairParts, []part{{"Operators", operators}, {"RetiringConsumers", retiringConsumers}})}
-	speedTier     = tier{"speed", slices.Concat(batchParts, []part{{"GoingOn", goingOn}, {"DeferringTogether", deferringTogether}})}
+	operatingTier = tier{"operating", slices.Concat(upkeepParts, recordRepairParts, []part{
+		{"Operators", operators}, {"RetiringConsumers", retiringConsumers}, {"Attention", attention}, {"Auditing", auditing},
+		{"Erasing", erasing}, {"Excluding", excluding},
+	})}
+	speedTier = tier{"speed", slices.Concat(batchParts, []part{{"GoingOn", goingOn}, {"DeferringTogether", deferringTogether}, {"Hints", hints}, {"Waking", waking}})}
 
 	upkeepParts = []part{
 		{"Reporting", reporting}, {"Overviews", overviews}, {"Sweeping", sweeping}, {"Expiring", expiring},
@@ -103,9 +106,9 @@ var (
 
 const (
 	nothingTested = "nothing was tested: the Backend lacks the roles"
-	// neverTested are the roles of package store that no fact is about.
-	neverTested = "Advising, Auditing, Bounded, DeferralOperator, DeferralReader, Encrypting, Erasing, Excluding, Finishing, Grouping, " +
-		"Idling, Leftovers, Limited, Listening, OnSQL, ParkedCounter, ReportFinder, Retiring, SagaTimers, Streaming, Watchful"
+	// neverTested are the roles of package store that no fact is about. A [Backend] can't supply the keys, the streams and the
+	// transaction of database/sql that they would need.
+	neverTested = "Encrypting, Grouping, OnSQL, Streaming"
 )
 
 // runPart runs some of the tiers. Released programs call it on any store with transactions, whatever its other roles.
@@ -252,6 +255,22 @@ const (
 	withBatchDeferring
 	withRetiring
 	withLifecycle
+	withDeferralReader
+	withDeferralOperator
+	withErasing
+	withExcluding
+	withAuditing
+	withReportFinder
+	withJobRetiring
+	withParkedCounter
+	withSagaTimers
+	withIdling
+	withListening
+	withLimited
+	withBounded
+	withAdvising
+	withFinishing
+	withWatchful
 )
 
 // fields tells the author of a backend how to supply each role.
@@ -271,6 +290,12 @@ var fields = map[roles]string{
 	withUnreachable: "Troubles.Unreachable", withUnprivileged: "Troubles.Unprivileged",
 	withUnprepared: "Troubles.Unprepared", withIncomplete: "Troubles.Incomplete",
 	withAnswering: "store.Answering in Records", withBatchDeferring: "store.BatchDeferring in Inbox",
+	withDeferralReader: "store.DeferralReader in Inbox", withDeferralOperator: "store.DeferralOperator in Inbox", withErasing: "store.Erasing in Inbox",
+	withExcluding: "store.Excluding in Inbox", withAuditing: "store.Auditing in Inbox", withReportFinder: "store.ReportFinder in Inbox",
+	withJobRetiring: "store.Retiring in Inbox", withParkedCounter: "store.ParkedCounter in Inbox", withSagaTimers: "store.SagaTimers in Inbox",
+	withIdling: "store.Idling in Inbox", withListening: "store.Listening in Inbox", withLimited: "store.Limited in Inbox",
+	withBounded: "store.Bounded in Inbox", withAdvising: "store.Advising in Inbox", withFinishing: "store.Finishing in its units",
+	withWatchful: "store.Watchful in its units",
 }
 
 func (r roles) String() string {
@@ -305,6 +330,12 @@ func rolesOf(t *testing.T, b Backend) (has roles) {
 		withUnreachable: b.Troubles.Unreachable != nil, withUnprivileged: b.Troubles.Unprivileged != nil,
 		withUnprepared: b.Troubles.Unprepared != nil, withIncomplete: b.Troubles.Incomplete != nil,
 		withAnswering: is[store.Answering](b.Records), withBatchDeferring: is[store.BatchDeferring](b.Inbox), withLifecycle: is[store.Lifecycle](b.Inbox),
+		withDeferralReader: is[store.DeferralReader](b.Inbox), withDeferralOperator: is[store.DeferralOperator](b.Inbox), withErasing: is[store.Erasing](b.Inbox),
+		withExcluding: is[store.Excluding](b.Inbox), withAuditing: is[store.Auditing](b.Inbox), withReportFinder: is[store.ReportFinder](b.Inbox),
+		withJobRetiring: is[store.Retiring](b.Inbox), withParkedCounter: is[store.ParkedCounter](b.Inbox), withSagaTimers: is[store.SagaTimers](b.Inbox),
+		withIdling: is[store.Idling](b.Inbox), withListening: is[store.Listening](b.Inbox), withLimited: is[store.Limited](b.Inbox),
+		withBounded: is[store.Bounded](b.Inbox), withAdvising: is[store.Advising](b.Inbox), withFinishing: is[store.Finishing](unit),
+		withWatchful: is[store.Watchful](unit),
 	} {
 		if set {
 			has |= role

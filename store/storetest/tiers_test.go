@@ -32,7 +32,8 @@ func only(has roles) (b Backend) {
 		has |= withWrites
 	}
 	switch {
-	case has&(withBatches|withDistrusting|withAppender|withForgetting|withDeferring|withVersioned|withMarking|withDrops|withContracts|withStaleness|withRetiring|withLifecycle) != 0:
+	case has&(withBatches|withDistrusting|withAppender|withForgetting|withDeferring|withVersioned|withMarking|withDrops|withContracts|withStaleness|withRetiring|withLifecycle|
+		withDeferralOperator|withReportFinder|withJobRetiring|withParkedCounter|withSagaTimers|withLimited) != 0:
 		b.Inbox = st
 	case has&withUnits != 0:
 		b.Inbox = struct{ store.Inbox }{st}
@@ -78,6 +79,10 @@ func addWrites(b *Backend, st *memory.Store) {
 	}
 }
 
+// notInMemory are the roles whose facts run only on the stores with a server.
+const notInMemory = withDeferralReader | withErasing | withExcluding | withAuditing | withIdling | withListening | withBounded | withAdvising |
+	withFinishing | withWatchful
+
 // A fact that used a role without naming it would crash the run of a backend that lacks the role.
 func TestFacts_UseOnlyTheRolesThatTheyName(t *testing.T) {
 	t.Parallel()
@@ -87,6 +92,9 @@ func TestFacts_UseOnlyTheRolesThatTheyName(t *testing.T) {
 				t.Parallel()
 				for _, one := range part.facts() {
 					require.NotZero(t, one.needs, one.name)
+					if one.needs&notInMemory != 0 {
+						continue
+					}
 					runFacts(t, func(*testing.T) Backend { return only(one.needs) }, []fact{one})
 				}
 			})
@@ -137,7 +145,7 @@ func TestRun_RunsWhatTheRolesAllowAndNamesTheRest(t *testing.T) {
 		},
 		"NoTransactions": {
 			withBase | withLetters, []string{"DeadLetters"}, []string{"Claiming", "Committing"},
-			[]string{`for want of: an Inbox with transactions;`, `never tested here: .*Erasing.*Leftovers`},
+			[]string{`for want of: an Inbox with transactions;`, `never tested here: Encrypting, Grouping, OnSQL, Streaming`},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -165,18 +173,29 @@ func TestRun_RunsWhatTheRolesAllowAndNamesTheRest(t *testing.T) {
 
 // Each of these has one fault.
 type (
-	unfenced    struct{ store.Records } // extends a lease that was lost
-	forgetful   struct{ store.Records } // expires records without saying so
-	uncounting  struct{ store.Inbox }   // counts no failure
-	unsaving    struct{ store.Outbox }  // saves no cursor
-	misfinding  struct{ store.Sagas }   // finds an instance with another version
-	unreporting struct{ store.Watched } // drops reports
-	unkeeping   struct{ store.Inbox }   // drops the metadata of dead letters
-	dropping    struct{ store.Inbox }   // drops appended messages
-	unknowing   struct{ store.Inbox }   // can't say what it has forgotten
-	unadmitting struct{ store.Inbox }   // says that it has forgotten nothing
-	losing      struct{ *memory.Store } // appends another message than it is given
+	unfenced    struct{ store.Records }  // extends a lease that was lost
+	forgetful   struct{ store.Records }  // expires records without saying so
+	uncounting  struct{ store.Inbox }    // counts no failure
+	unsaving    struct{ store.Outbox }   // saves no cursor
+	misfinding  struct{ store.Sagas }    // finds an instance with another version
+	unreporting struct{ store.Watched }  // drops reports
+	unkeeping   struct{ store.Inbox }    // drops the metadata of dead letters
+	dropping    struct{ store.Inbox }    // drops appended messages
+	unknowing   struct{ store.Inbox }    // can't say what it has forgotten
+	unadmitting struct{ store.Inbox }    // says that it has forgotten nothing
+	losing      struct{ *memory.Store }  // appends another message than it is given
+	unsparing   struct{ store.Sweeping } // spares only claims without a time
+	unretiring  struct{ store.Inbox }    // retires no job
 )
+
+func (u unsparing) Sweep(ctx context.Context, order store.SweepOrder) (store.Swept, error) {
+	if order.Part != store.SweepClaims {
+		order.Spare = ""
+	}
+	return u.Sweeping.Sweep(ctx, order)
+}
+
+func (unretiring) RetireJob(context.Context, string, string, string) error { return nil }
 
 func (unfenced) Extend(context.Context, store.RecordLease, time.Duration) error { return nil }
 
@@ -246,6 +265,8 @@ func TestRun_FailsATierWithAFault(t *testing.T) {
 		"Operating":     {withBase | withWatched, func(b *Backend) { b.Watched = unreporting{b.Watched} }, "/run/Reporting "},
 		"Uncounted":     {withDenied, func(b *Backend) { b.Troubles = Troubles{Disconnected: b.Troubles.Denied} }, "/run/Counting "},
 		"Unnamed":       {withUnreachable, func(b *Backend) { b.Troubles = Troubles{Unprepared: b.Troubles.Unreachable} }, "/run/SetUps "},
+		"Unspared":      {withLifecycle | withUnits | withRecords | withSweeping, func(b *Backend) { b.Sweeping = unsparing{b.Sweeping} }, "/run/Lifecycle "},
+		"Unretired":     {withBase | withWatched, func(b *Backend) { b.Inbox = unretiring{b.Inbox} }, "/run/Attention "},
 		"NoRole":        {0, func(*Backend) {}, "/run "},
 		"NoWrite":       {withUnits, func(b *Backend) { b.Write = nil }, "/run "},
 	} {
@@ -296,7 +317,9 @@ func TestReport_AccountsForEveryRoleOfThePort(t *testing.T) {
 	t.Parallel()
 	tested := strings.Fields(`Base Inbox Unit Appender Forgetting Records ProviderCalls DeadLetters Outbox HoldupReader RetryReader Operator Sagas
 		Sweeping Watched Resolver Repairs RecordLister Distrusting Batches Batch Onward Deferring Versioned Turns Marking Drops Canceler
-		Expiring Forecasting Contracts Lifecycle Staleness ConsumerRetiring Blaming Tracking Checking Probing Releasing Answering RecordUnit BatchDeferring AEAD`) // the last is no role
+		Expiring Forecasting Contracts Lifecycle Staleness ConsumerRetiring Blaming Tracking Checking Probing Releasing Answering RecordUnit BatchDeferring
+		DeferralReader DeferralOperator Erasing Excluding Auditing ReportFinder Retiring ParkedCounter SagaTimers Idling Listening Limited Bounded Advising
+		Finishing Watchful Leftovers AEAD`) // the last is no role
 	files, err := filepath.Glob("../*.go")
 	require.NoError(t, err)
 	var declared []string
