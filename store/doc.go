@@ -64,12 +64,22 @@
 //   - Without Probing or Advising, a process whose connections are all in use is not ready.
 //   - Without Marking, a message that kills the process of a transactional consumer does so for ever. Without Drops, lanes
 //     that read a message again store its dropped letter again. Neither is logged.
+//   - Without DeferralReader, nobody is shown what is deferred. A service that changes how a consumer reads counts its deferred
+//     messages by TendDeferred instead, with a topic that nobody reads. That misses those without a claim.
+//   - Without Outbox, a service runs no relay for what an Appender has stored.
 //   - Without Staleness, stale messages are logged, but no command shows them.
 //   - Without Leftovers, a setting that one message of a batch has made can reach the next. If a consumer sees that
 //     a wrapper hides the role, it handles messages one by one.
 //
 // A wrapper that embeds a store as an interface hides all its other roles, so it must pass them on; embedding the
 // store's own type does that. Whatever misses another such role logs a warning when it starts.
+//
+// A store may also have these methods, which belong to no role:
+//
+//   - Home(context.Context) (string, error) returns a word that a dump of the store does not keep. A service on a store with
+//     Sagas and Contracts then notices that it runs on a copy.
+//   - Restored(context.Context) (bool, error) tells the doctor whether the outbox would fail with [ErrRestored].
+//   - WakeNow(context.Context) error is called before a function's call ends, to send a signal to relays that is still pending.
 //
 // # Stores that don't wait, and outboxes that are queues
 //

@@ -4,6 +4,10 @@ import "context"
 
 // Erasing is an optional role of a store that shows all the content it holds, and erases it piece by piece. The
 // caller does the matching. No erasure lets an intent take effect again.
+//
+// With [Drops], a store can keep an erased dead letter from being stored again: it records a mark as if that were a dropped letter.
+// The mark is the first 16 bytes of the SHA-256 of "oncebox erased 1" and an ID. That is the claim's, if the letter has one and
+// its class is permanent, exhausted or indeterminate, and otherwise the letter's.
 type Erasing interface {
 	Expiring
 
