@@ -19,6 +19,7 @@ import (
 	"github.com/oncebox/oncebox/health"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/metrics"
@@ -41,6 +42,8 @@ type monitor struct {
 	mux     *http.ServeMux
 	ready   atomic.Bool
 	closers []func()
+	// roles are the store's own, without the stand-in of [roles.Store.WithDeferralCounts]: a look must not write.
+	roles *roles.Store
 	// expect makes the counters of consumers exist; nil without metrics.
 	expect func(consumers ...string)
 
@@ -55,7 +58,7 @@ type monitor struct {
 
 // newMonitor returns a monitor even with an error.
 func newMonitor(db database, config Config) (*monitor, error) {
-	m := &monitor{mux: http.NewServeMux()}
+	m := &monitor{mux: http.NewServeMux(), roles: roles.Of(db.store)}
 	return m, errors.Join(mistake.Within("Registry", m.addMetrics(db, config)), m.addProbes(db, config), m.addConsole(db, config))
 }
 
@@ -179,7 +182,7 @@ func (r *run) logNeeds(ctx context.Context) {
 
 func (r *run) lookOnce(ctx context.Context, journal *repair.Journal) {
 	asking, cancel := context.WithTimeout(ctx, startTimeout)
-	facts, err := triage.Gather(asking, r.db.roles, store.ReportsCurrent)
+	facts, err := triage.Gather(asking, r.monitor.roles, store.ReportsCurrent)
 	cancel()
 	if err != nil { // the parts that work on the database log its outages
 		r.config.Logger.DebugContext(ctx, "service can't look at what needs an operator", "error", err)
