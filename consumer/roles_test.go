@@ -18,7 +18,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/httpguard"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/wrapper"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -163,8 +163,8 @@ func TestNew_TrustsOnlyAWrapperThatIsMarkedAsOnceboxsOwn(t *testing.T) {
 	config, log := logging()
 	_, err := consumer.New(&struct {
 		store.Inbox
-		wrapper.Own
-	}{st, wrapper.Around(st)}, config)
+		roles.Carrier
+	}{st, roles.Carry(roles.Of(st).Narrow(struct{ store.Inbox }{st}))}, config)
 	require.NoError(t, err)
 	require.Empty(t, log.String())
 }
