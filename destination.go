@@ -17,9 +17,6 @@ const leaseWithin = 3 * time.Second
 
 // shareOutbox refuses a broker that is not that of the running relays. With record, it stores the service's own.
 func (r *run) shareOutbox(ctx context.Context, record bool) error {
-	if record {
-		r.warnOfNoRelay(ctx)
-	}
 	if r.relay == nil && (!record || !r.config.NoRelay) {
 		return nil
 	}

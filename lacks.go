@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
+	"strings"
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/outbox"
@@ -42,11 +45,22 @@ func lackForSagas(st *roles.Store) error {
 	return nil
 }
 
-// warnOfNoRelay logs a store that takes messages, but has no outbox to read them from. It may publish them by its own means.
-func (r *run) warnOfNoRelay(ctx context.Context) {
-	if st := r.db.roles; st.Appender != nil && st.Outbox == nil && !r.config.NoRelay {
+// warnOfBackend logs what the service can neither promise nor refuse on a program's own backend, since the program may be right.
+func (r *run) warnOfBackend(ctx context.Context) {
+	st := r.db.roles
+	if st.Appender == nil {
+		return
+	}
+	if st.Outbox == nil && !r.config.NoRelay {
 		r.config.Logger.WarnContext(ctx, "store lacks a role, and what it promises is off", "missing", "store.Outbox",
 			"risk", "messages are stored, and this service does not publish them", "next", "if something else publishes them, set NoRelay")
+	}
+	ours := strings.HasPrefix(msgtype.Base(reflect.TypeOf(st.Appender)).PkgPath(), reflect.TypeFor[store.Message]().PkgPath()+"/")
+	for _, one := range r.wired {
+		if !ours && one.settings.Rebuilds != "" && !one.settings.Republish {
+			r.config.Logger.WarnContext(ctx, "a rebuild can't drop what its handler passes straight to this backend", "consumer", one.name,
+				"risk", "such events are published again", "next", "nothing if the handler sends only by the packages oncebox, outbox and saga")
+		}
 	}
 }
 

@@ -27,6 +27,7 @@ const startTimeout = 30 * time.Second
 func (r *run) start(ctx, reading context.Context, earlier error) error {
 	for _, step := range []func() error{
 		func() error { return r.check(ctx, earlier) },
+		func() error { r.warnOfBackend(ctx); return nil },
 		func() error { r.expectEvents(); return nil },
 		func() error { r.noticeRestore(ctx); return nil },
 		func() error { return r.placeConsumers(ctx) },
@@ -66,7 +67,7 @@ func (r *run) check(ctx context.Context, earlier error) error {
 // wireConsumers combines handlers and settings, and collects the consumers' contracts.
 func (r *run) wireConsumers() (err error) {
 	r.wired, err = r.wire()
-	r.contracts.Store, r.contracts.Firsts, r.contracts.Logger = r.db.store, r.firsts, r.config.Logger
+	r.contracts.Store, r.contracts.Firsts, r.contracts.Logger = r.db.roles, r.firsts, r.config.Logger
 	for _, one := range r.wired {
 		r.contracts.Consumers = append(r.contracts.Consumers, one.contract)
 	}

@@ -37,8 +37,6 @@ var allowedLookUps = map[string]int{
 	"database.go": 2, "consumer/consumertest/case.go": 1,
 	// A command states its roles as a type, and is refused by their names.
 	"cmd/internal/cli/roles.go": 1,
-	// These get the store straight from its backend, never in a wrapper.
-	"cmd/internal/cli/names.go": 1, "cmd/internal/relay/relay.go": 2,
 	// The commands are listed before a store is open.
 	"cmd/internal/program/program.go": 1,
 }

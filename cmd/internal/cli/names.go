@@ -24,8 +24,8 @@ func (s *Session) Knows(ctx context.Context, name string) error {
 	if name == "" {
 		return nil
 	}
-	watched, has := s.opened.Store.(store.Watched)
-	if !has {
+	watched := s.Roles().Watched
+	if watched == nil {
 		s.Note("check the name: this store lacks the role store.Watched, and so can't say which names there are")
 		return nil
 	}

@@ -83,7 +83,7 @@ func Command() *cobra.Command {
 			return errors.New("the services of this database have a Sink.Route of their own: start one of them to publish")
 		}
 		if !same && at.to.HasOtherHosts(last.Broker) {
-			if err := doubtAddress(ctx, s, st, last.Broker, at); err != nil {
+			if err := doubtAddress(ctx, s, last.Broker, at); err != nil {
 				return err
 			}
 		}
@@ -98,9 +98,10 @@ func Command() *cobra.Command {
 }
 
 // doubtAddress refuses an address that the services don't use. A script for an earlier release may rely on one, so that gets a warning.
-func doubtAddress(ctx context.Context, s *cli.Session, st Store, ofServices destination.Broker, at broker) error {
+func doubtAddress(ctx context.Context, s *cli.Session, ofServices destination.Broker, at broker) error {
 	doubt := fmt.Errorf("the services of this database publish to %s, and what %s accepts counts as published: if that is the same broker, add --same-broker", ofServices, at.name)
-	if keeper, can := st.(store.Contracts); can {
+	keeper := s.Roles().Contracts
+	if keeper != nil {
 		if all, err := keeper.Contracts(ctx); err != nil {
 			return err
 		} else if lenient.AllStrict(all) {
@@ -133,7 +134,8 @@ func publishBacklog(ctx context.Context, s *cli.Session, st Store, o cli.Order, 
 	if err != nil {
 		return err
 	}
-	if coarse, is := st.(interface{ ClockLag() time.Duration }); is { // what was just stored must not seem to be later
+	coarse := s.Roles().Lagging
+	if coarse != nil { // what was just stored must not seem to be later
 		start = start.Add(coarse.ClockLag())
 	}
 	sink, leave, err := at.open(ctx)

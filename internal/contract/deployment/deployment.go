@@ -18,24 +18,16 @@ import (
 	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/store"
 )
 
 // askTimeout bounds each reading or change of the contracts.
 const askTimeout = 30 * time.Second
 
-// Store is what a deployment needs of every store. It also uses [store.Contracts] and [store.DeferralReader] if it has them.
-type Store interface {
-	store.Inbox
-	store.Watched
-}
-
 // Deployment is the consumers that one process runs. Set the fields before the methods that need them are called.
 type Deployment struct {
 	// Store is the service's. Apart is the same on connections of its own, for all that is asked after the start: a message that
 	// is looked at in advance holds one of the service's.
-	Store Store
-	Apart *roles.Store
+	Store, Apart *roles.Store
 	// Consumers are those with a subscription of the service's.
 	Consumers []*Consumer
 	// OnQueues means that the broker gives each message to only one of its readers.
@@ -44,7 +36,6 @@ type Deployment struct {
 	Firsts <-chan struct{}
 	Logger *slog.Logger
 
-	found   atomic.Pointer[roles.Store] // the roles of Store
 	peers   peers
 	follows bool  // pauses and rebuilds
 	obeyed  int64 // their last revision
@@ -77,14 +68,6 @@ type Consumer struct {
 
 	backlog horizon.Backlog
 	began   contract.Reading // the rules under which it began, once it has signed
-}
-
-// roles returns those of Store.
-func (r *Deployment) roles() *roles.Store {
-	if r.found.Load() == nil {
-		r.found.Store(roles.Of(r.Store).WithDeferralCounts())
-	}
-	return r.found.Load()
 }
 
 // named returns the consumer of that name, or nil.

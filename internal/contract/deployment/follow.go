@@ -17,7 +17,7 @@ import (
 
 // Follow passes each change on to the consumers, until ctx ends.
 func (r *Deployment) Follow(ctx context.Context) {
-	for r.follows && lifecycle.AwaitChange(ctx, r.roles().Lifecycle, r.obeyed) {
+	for r.follows && lifecycle.AwaitChange(ctx, r.Store.Lifecycle, r.obeyed) {
 		r.FollowOnce(ctx)
 	}
 }
@@ -28,7 +28,7 @@ func (r *Deployment) FollowOnce(ctx context.Context) {
 		return
 	}
 	// The server may have had no connection left to give. The consumers report an outage.
-	if err := r.followOn(ctx, r.roles()); errors.Is(err, store.ErrNoRights) {
+	if err := r.followOn(ctx, r.Store); errors.Is(err, store.ErrNoRights) {
 		r.faults.Log(ctx, r.Logger, slog.LevelError, "", "service can't see whether its consumers are paused", "error", err)
 	}
 }

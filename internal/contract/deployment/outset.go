@@ -65,7 +65,7 @@ func (r *Deployment) Begin(ctx context.Context, connection any) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout+lifecycle.ObeyedWithin)
 	defer cancel()
 	all, now, err := r.settleOutsets(ctx, connection)
-	role := r.roles().Lifecycle
+	role := r.Store.Lifecycle
 	if err != nil || role == nil || all.unkept != nil {
 		return err
 	}
@@ -94,14 +94,14 @@ func (r *Deployment) Begin(ctx context.Context, connection any) error {
 
 // settleOutsets returns the contracts with the outset of each consumer that asks for one.
 func (r *Deployment) settleOutsets(ctx context.Context, connection any) (all contracts, now time.Time, err error) {
-	if all, now, err = readAt(ctx, r.roles(), true); err != nil {
+	if all, now, err = readAt(ctx, r.Store, true); err != nil {
 		return all, now, mistake.Within("database", err)
 	}
 	var wrong []error
 	for _, one := range r.Consumers {
 		err := r.decideOutset(ctx, all, one, connection, now)
 		if errors.Is(err, store.ErrConflict) || errors.Is(err, horizon.ErrHasPosition) { // another process may have been faster
-			if fresh, failed := readContracts(ctx, r.roles(), false); failed == nil && fresh.outsets[one.Name] != nil {
+			if fresh, failed := readContracts(ctx, r.Store, false); failed == nil && fresh.outsets[one.Name] != nil {
 				all.outsets[one.Name], err = fresh.outsets[one.Name], nil
 			}
 		}
@@ -119,7 +119,7 @@ var errNoLog = errors.New("this broker keeps no log of what was read, as Kafka, 
 func (r *Deployment) decideOutset(ctx context.Context, all contracts, d *Consumer, connection any, now time.Time) (err error) {
 	asked, stored := d.Outset, all.outsets[d.Name]
 	log, hasLog := connection.(horizon.Log)
-	keeper := r.roles().Contracts
+	keeper := r.Store.Contracts
 	_, observed := all.observers[d.Name]
 	hasRun := stored != nil || observed || all.of(d.Name).Last() != nil || all.of(d.Name).IsSigned()
 	switch {

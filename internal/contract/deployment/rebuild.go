@@ -95,7 +95,7 @@ func (r *Deployment) lineageAfter(ctx context.Context, all contracts, name strin
 		made.Before = restore.Later(made.Before, began.From)
 	}
 	made.Earlier = slices.Concat([]string{name}, made.Earlier)
-	whole, err := r.roles().Watched.Overview(ctx)
+	whole, err := r.Store.Watched.Overview(ctx)
 	if i := slices.IndexFunc(whole.Consumers, func(one store.ConsumerState) bool { return one.Name == name && !one.Shadow }); i >= 0 {
 		own := whole.Consumers[i]
 		made.Retention = min(cmp.Or(made.Retention, own.Retention), own.Retention)

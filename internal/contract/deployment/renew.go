@@ -116,7 +116,7 @@ func (r *Deployment) RanUntil(ctx context.Context) (map[string]time.Time, error)
 	if len(r.Consumers) == 0 {
 		return until, nil
 	}
-	all, err := readContracts(ctx, r.roles(), true)
+	all, err := readContracts(ctx, r.Store, true)
 	if err != nil {
 		return nil, err
 	}

@@ -61,16 +61,16 @@ func (c *Consumer) rules(began contract.Reading) contract.Reading { return cmp.O
 
 // AnyLenient reports whether the store shows that a consumer has the lenient rules.
 func (r *Deployment) AnyLenient(ctx context.Context) bool {
-	all, err := readContracts(ctx, r.roles(), true)
+	all, err := readContracts(ctx, r.Store, true)
 	return err == nil && slices.ContainsFunc(r.Consumers, func(one *Consumer) bool {
-		began, err := all.readingOf(ctx, r.roles(), one.Name)
+		began, err := all.readingOf(ctx, r.Store, one.Name)
 		return err == nil && one.rules(began) == contract.Lenient
 	})
 }
 
 // AnyGuessing reports whether the store shows that a consumer began under release e0af4f26.
 func (r *Deployment) AnyGuessing(ctx context.Context) bool {
-	all, err := readContracts(ctx, r.roles(), false)
+	all, err := readContracts(ctx, r.Store, false)
 	return err == nil && slices.ContainsFunc(r.Consumers, func(one *Consumer) bool {
 		return all.of(one.Name).IsSigned() && all.of(one.Name).Reading == contract.Guessing
 	})

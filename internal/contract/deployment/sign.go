@@ -24,10 +24,10 @@ import (
 func (r *Deployment) compare(ctx context.Context, all contracts, d *Consumer, now time.Time) (verdict contract.Verdict, began contract.Reading) {
 	name := d.Name
 	own := all.of(name)
-	began, err := all.readingOf(ctx, r.roles(), name)
+	began, err := all.readingOf(ctx, r.Store, name)
 	start := contract.Start{Terms: d.Terms, At: now, Lenient: d.rules(began) == contract.Lenient, Accepts: d.KeysMayChange, Leaves: d.Leaves}
 	_, start.HasRun = all.reports[name]
-	if reader := r.roles().DeferralReader; reader != nil && err == nil && own.Last() != nil && !own.IsLast(d.Terms) {
+	if reader := r.Store.DeferralReader; reader != nil && err == nil && own.Last() != nil && !own.IsLast(d.Terms) {
 		var deferrals []store.Deferrals
 		deferrals, err = reader.Deferrals(ctx)
 		start.Waiting = slices.ContainsFunc(deferrals, func(of store.Deferrals) bool { return of.Consumer == name && of.Messages > 0 })
@@ -111,7 +111,7 @@ func (r *Deployment) Check(ctx context.Context) (err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	all, now, err := readAt(ctx, r.roles(), true)
+	all, now, err := readAt(ctx, r.Store, true)
 	if err != nil {
 		return mistake.Within("database", err)
 	}
@@ -144,7 +144,7 @@ func (r *Deployment) sign(ctx context.Context, unsigned ...*Consumer) (s signed,
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	s.began = make(map[string]contract.Reading)
-	s.contracts, s.at, err = readAt(ctx, r.roles(), true)
+	s.contracts, s.at, err = readAt(ctx, r.Store, true)
 	for err == nil && len(unsigned) > 0 {
 		d := unsigned[0]
 		name := d.Name
@@ -156,14 +156,14 @@ func (r *Deployment) sign(ctx context.Context, unsigned ...*Consumer) (s signed,
 			s.news, err = true, r.announce(ctx, s.contracts, d)
 		}
 		if err == nil {
-			err = s.change(ctx, r.roles(), name, func(c *contract.Contract) {
+			err = s.change(ctx, r.Store, name, func(c *contract.Contract) {
 				if r.enter(c, d, began, s.at); !d.Observes {
 					c.Took = slices.Compact(slices.Sorted(slices.Values(slices.Concat(c.Took, verdict.Took))))
 				}
 			})
 		}
 		if errors.Is(err, store.ErrConflict) {
-			s.contracts, err = readContracts(ctx, r.roles(), true)
+			s.contracts, err = readContracts(ctx, r.Store, true)
 			continue
 		}
 		for _, change := range verdict.Warnings {
@@ -243,5 +243,5 @@ func (r *Deployment) announce(ctx context.Context, all contracts, d *Consumer) e
 	report := store.Report{Consumer: last.Consumer, Clock: time.Now(), Settings: last.Settings}
 	report.Settings.Types, report.Settings.Braking, report.Settings.Retired = strings.Join(lines, "\n"), false, false
 	_, _ = rand.Read(report.Process[:]) // never fails
-	return r.roles().Watched.ReportConsumer(ctx, report)
+	return r.Store.Watched.ReportConsumer(ctx, report)
 }

@@ -3,6 +3,7 @@ package lifecycle_test
 import (
 	"context"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -53,6 +54,7 @@ func TestRebuild_OnAnOutsideBackendSendsEachEventOnce(t *testing.T) {
 		}).says(working)
 		b.handlesFrom(one.Name, 1)
 		p.stop()
+		require.Equal(t, one.Name != billing, strings.Contains(p.String(), "passes straight to this backend"))
 	}
 	b.hasSentOnce(original)
 }
