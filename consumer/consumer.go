@@ -74,7 +74,8 @@ type Config struct {
 	Fingerprint FingerprintFunc
 	// Version returns the entity that a message is about, and the version that it brings, such as a sequence number or a
 	// Unix time. If a higher version of that entity was applied, the message is acked without running, and reported as
-	// [EventStale]; an equal one runs. An empty entity has no version, and an error dead-letters the message. The rules of
+	// [EventStale]; an equal one runs. An empty entity has no version, and an error other than an outage dead-letters the message.
+	// The rules of
 	// [Keyer] apply to it. A transactional consumer runs the messages of one entity in turn. A leased one compares before
 	// its handler runs, so they must not overlap; give them one ordering key. The store must have the role
 	// [store.Versioned]. Observe mode ignores it. Defaults to none.

@@ -40,7 +40,7 @@ type KeyFunc func(msg *message.Message) (dedup.Key, error)
 // Key calls f.
 func (f KeyFunc) Key(msg *message.Message) (dedup.Key, error) { return f(msg) }
 
-// FingerprintFunc digests the fields that must be equal in all messages with one key. An error dead-letters
+// FingerprintFunc digests the fields that must be equal in all messages with one key. An error other than an outage dead-letters
 // the message.
 type FingerprintFunc func(msg *message.Message) (dedup.Fingerprint, error)
 

@@ -15,6 +15,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/internal/unavailable"
 )
@@ -67,7 +68,8 @@ type Dispatcher struct {
 	tookNameless atomic.Bool     // a message without a type has gone to its only handler
 	firsts       chan<- struct{} // tells the service that the consumer has had the first message of a type
 
-	said onlyOnce
+	said    onlyOnce
+	outages logs.Tally
 }
 
 // NewDispatcher returns a dispatcher even with an error, which lists all that is wrong with its types. It follows the rules of

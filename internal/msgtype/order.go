@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"log/slog"
 	"reflect"
 	"regexp"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/msgtype/decoded"
 	"github.com/oncebox/oncebox/internal/payload"
+	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/store"
 )
@@ -61,15 +63,25 @@ func (d *Dispatcher) OrderingKey(msg *message.Message) string {
 		}
 		return sent
 	}
-	value, err := m.value(false)
+	value, err := m.valueForOrder()
 	return m.route.orderBy(m.route.key, msg, value, err)
+}
+
+// valueForOrder decodes a message for its ordering key. It logs an outage, whose cause the key can't carry.
+func (m *typedMessage) valueForOrder() (reflect.Value, error) {
+	value, err := m.value(false)
+	if unavailable.IsOutage(err) {
+		m.outages.Log(m.msg.Context(), m.settings.Logger, slog.LevelWarn, m.route.name, "messages wait for their decoder, which has an outage",
+			"consumer", m.settings.Name, "type", m.route.name, "cause", mask.Pattern(err.Error()))
+	}
+	return value, err
 }
 
 // entity returns the ordering key of a message whose type has one. With HoldKey, a message that can't be decoded has that of its
 // readable members.
 func (m *typedMessage) entity() string {
 	k := m.route.Type
-	value, err := m.value(false)
+	value, err := m.valueForOrder()
 	if err != nil && !unavailable.IsOutage(err) && m.settings.Defer.OnDead == consumer.HoldKey {
 		if key := k.orderOfPart(k.salvage(m.sent.Payload)); key != "" && key != k.orderOfPart(reflect.New(k.of)) {
 			return sendable(key)

@@ -45,6 +45,7 @@ func waitsForItsDecoder(t *testing.T, on broker.Broker, configure func(*oncebox.
 	s.until("all have ended", func() bool { return s.count(name+" claimed") == 4 || s.count(name+" dead") > 0 })
 	require.Empty(t, s.reasons(name))
 	require.Equal(t, []string{"a1", "a2", "a3", "a4"}, s.book())
+	require.Contains(t, b.log.String(), "the registry answers")
 }
 
 func TestDecode_AnOutageLosesNeitherAMessageNorItsPlace(t *testing.T) {
