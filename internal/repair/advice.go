@@ -18,7 +18,7 @@ type Premise string
 // The premises.
 const (
 	IfCauseFixed     Premise = "the cause of the failure, or of the pause, is fixed"
-	IfKeyFixed       Premise = "the consumer now finds a key in the message"
+	IfKeyFixed       Premise = "the consumer now finds a key in the message, which is no copy of one whose claim is swept"
 	IfSentAgain      Premise = "the message is a retry, or the producer has sent it again with a key of its own"
 	IfBookedByHand   Premise = "the books are put right by hand"
 	IfNoEffect       Premise = "the intent is known to have had no effect"

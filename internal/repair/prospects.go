@@ -99,7 +99,7 @@ var prospectWords = map[store.Prospect]Words{
 	store.Runs:             {"will run", "Nothing has taken effect yet."},
 	store.RunsWithSameKeys: {"will run with the same provider keys", "The provider recognises the earlier call, and does not charge again."},
 	store.WindowOver:       {"will come back as unknown", "The provider may have forgotten the earlier call, so it is not made again."},
-	store.NoKey:            {"will come back without a key", "The consumer could not read it, or found no key. Fix the consumer first, or have the producer resend it."},
+	store.NoKey:            {"will come back without a key", "The consumer could not read it, or found no key. Fix the consumer first, or have the producer resend it. If it is a late copy of a message whose claim was swept since, a redrive repeats that effect."},
 	store.AlreadyDone:      {"will stay: already done", "Another message or an operator has completed it, or a compensation has cancelled it. It can be dropped."},
 	store.PartlyDone:       {"will stay: could charge twice", "A call to a provider may have taken effect, and a new run has new keys. Check with the provider first."},
 	store.TooOld:           {"will stay: too old to tell", "Its claim may have been swept. First check whether the effect exists."},
