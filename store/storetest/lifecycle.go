@@ -74,7 +74,7 @@ func pausingAndRebuilding() []fact {
 			held, _ := b.peek(claim)
 			require.NotNil(t, held)
 		}},
-		{"a consumer that is spared keeps its records", withLifecycle | withRecords | withSweeping, func(t *testing.T, b bench) {
+		{"a consumer that is spared keeps its records", withLifecycle | withRecords | withSweeping, func(_ *testing.T, b bench) {
 			claim := b.answered("1", store.Ending{})
 			b.sweepSparing()
 			b.recorded(claim, true)
