@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store/memory"
 )
@@ -32,4 +33,22 @@ func TestKeys_AnOutageWhileAMessageIsReadMakesNoDeadLetter(t *testing.T) {
 		}
 		require.Equal(t, 1, runs, name)
 	}
+}
+
+func TestKeys_AnOutageAtTheBrokersLastTryKeepsTheMessageAsUnread(t *testing.T) {
+	t.Parallel()
+	st := memory.New()
+	books, err := consumer.New(st, consumer.Config{Name: "books", Key: consumer.KeyFunc(func(*message.Message) (dedup.Key, error) {
+		return dedup.Key{}, dedup.NotNow(errors.New("503"))
+	})})
+	require.NoError(t, err)
+	msg := message.NewMessage("1", nil)
+	consumer.FeedbackFor(msg)
+	flow.NoteOf(msg).Last = true
+	_, err = books.Middleware(func(*message.Message) ([]*message.Message, error) { return nil, nil })(msg)
+	require.NoError(t, err)
+	letters, err := st.Letters(t.Context(), "books", 10)
+	require.NoError(t, err)
+	require.Len(t, letters, 1)
+	require.Equal(t, dedup.ClassInvalidKey, letters[0].Class)
 }

@@ -156,7 +156,11 @@ func (c *Core) retryLater(ctx context.Context, d *delivery, event Event, err err
 	}
 	if c.isLastTry(d, event, err) {
 		d.origin.Last = false // the letter may fail too
-		return c.quarantine(ctx, d, dedup.ClassExhausted, fmt.Errorf("the broker would have deleted it before its next try: %w", err))
+		class := dedup.ClassExhausted
+		if d.letter.ClaimID.IsZero() { // it was never read, so its forecast must not say that nothing has taken effect
+			class = dedup.ClassInvalidKey
+		}
+		return c.quarantine(ctx, d, class, fmt.Errorf("the broker would have deleted it before its next try: %w", err))
 	}
 	return c.nack(ctx, d, event, err)
 }

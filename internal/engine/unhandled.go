@@ -96,6 +96,8 @@ func (c *Core) laneOfUnread(ctx context.Context, d *delivery, reason error) (lan
 // refuseUnread ends the delivery of a message without a claim.
 func (c *Core) refuseUnread(ctx context.Context, d *delivery, reason error) Outcome {
 	switch lane, holds, err := c.laneOfUnread(ctx, d, reason); {
+	case errors.Is(err, feedback.ErrKeyUnavailable):
+		return c.retryAfterOutage(ctx, d, err)
 	case err != nil:
 		return c.interrupted(ctx, d, err)
 	case holds && d.due() == nil:
