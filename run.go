@@ -129,7 +129,7 @@ func (r *run) work(ctx context.Context, stopReading func()) error {
 	}
 	if len(r.sagas) > 0 {
 		r.warnOfNoAnswers(ctx)
-		runner, _ := r.runner() // check has built one like it
+		runner, _ := r.runner() // prepare has built one like it
 		parts.Go(func() error { return runner.Run(ctx) })
 	}
 	for i, one := range r.servers {

@@ -26,7 +26,7 @@ const startTimeout = 30 * time.Second
 // last as long as reading. earlier has the mistakes that are known already.
 func (r *run) start(ctx, reading context.Context, earlier error) error {
 	for _, step := range []func() error{
-		func() error { return r.check(ctx, earlier) },
+		func() error { return r.prepare(ctx, earlier) },
 		func() error { r.warnOfBackend(ctx); return nil },
 		func() error { r.expectEvents(); return nil },
 		func() error { r.noticeRestore(ctx); return nil },
@@ -43,15 +43,15 @@ func (r *run) start(ctx, reading context.Context, earlier error) error {
 	return nil
 }
 
-// check builds the parts that will run, and returns all mistakes together. So it goes on after a mistake, and leaves out only the
-// steps that depend on it. It waits for servers only if no mistake is known.
-func (r *run) check(ctx context.Context, earlier error) error {
+// prepare migrates, builds the parts that will run, and returns all mistakes together. So it goes on after a mistake, and leaves out
+// only the steps that depend on it. It waits for servers only if no mistake is known.
+func (r *run) prepare(ctx context.Context, earlier error) error {
 	var ofDatabase, ofTopics, ofOutbox, ofRouter error
 	ofWiring := r.wireConsumers()
 	ofSweeper := r.newSweeper()
 	noDatabase, noBroker := r.awaitServers(ctx, cmp.Or(earlier, ofWiring, ofSweeper) == nil)
 	if noDatabase == nil && !r.unusable {
-		ofDatabase = r.checkDatabase(ctx, ofWiring == nil)
+		ofDatabase = r.prepareDatabase(ctx, ofWiring == nil)
 	}
 	if noDatabase == nil && noBroker == nil && r.broker != nil { // the database may be the broker too
 		ofTopics = r.checkTopics(ctx)
@@ -74,8 +74,8 @@ func (r *run) wireConsumers() (err error) {
 	return err
 }
 
-// checkDatabase prepares the tables, and compares the consumers with what is stored. wired means that their wiring has no mistake.
-func (r *run) checkDatabase(ctx context.Context, wired bool) error {
+// prepareDatabase migrates or checks the tables, and compares the consumers with what is stored. wired means that their wiring has no mistake.
+func (r *run) prepareDatabase(ctx context.Context, wired bool) error {
 	if err := r.db.prepare(ctx, r.config.Migrate, r.needsFlow()); err != nil {
 		return mistake.Within("database", err)
 	}

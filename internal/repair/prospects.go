@@ -123,6 +123,8 @@ func WordsFor(one store.Forecast) Words {
 		return Words{"will stay: a later version was applied", "It may have taken effect, and can't run again. Check with the provider, then complete or fail the record."}
 	case one.Prospect == store.TooOld && one.Letter.Class == dedup.ClassKeyReused:
 		return Words{WordsOf(store.TooOld).Short, "Another message had its key, and that claim may have been swept. If this one is a retry of that, a run repeats the effect, so drop it."}
+	case one.Prospect == store.TooOld && one.Letter.Class == dedup.ClassInvalidKey:
+		return Words{WordsOf(store.TooOld).Short, "The consumer could not read it, and a readable copy may have run since. Fix the consumer, and check whether the effect exists."}
 	case triage.IsLateEffect(one.Letter):
 		return Words{"will stay: took effect after its undoing", "The saga has turned back from this step, and its effect may still stand. Look at the receiver, undo by hand what is left, and then drop the letter."}
 	case sagaletter.Says(one.Letter.Reason, sagaletter.ErrRefusedAfterAll):

@@ -17,11 +17,12 @@ import (
 //     A letter is sent if its run can't repeat an effect ([store.Prospect.Sent]). If the intent has taken effect, or may have,
 //     it is sent only with AsNew ([store.Prospect.OnlyAsNew]). Any other stays: its intent is running, unresolved or
 //     compensated, its key is another intent's, or the outbox refuses its message.
-//  2. It has not changed since the operator looked; see [Letters].
+//  2. It has not changed since the operator looked; see [Letters]. No handler is working on its intent, and it can be decrypted.
 //  3. No other letter of its intent was sent as new in this run.
 //  4. A relay is alive, unless the letter goes through the database, or Anyway is set.
 //
-// The store checks 1 and 2 in the transaction of the redrive, by [store.RedriveOrder.Allows]. This file checks 3 and 4.
+// The store checks 1 and 2 in the transaction of the redrive, by MayRedrive in store/internal/rules. This file checks 3 and 4.
+// [Reconcile] sends the letters that it has released as with Anyway.
 type Redrive struct {
 	Order
 	Letters
