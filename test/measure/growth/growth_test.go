@@ -38,7 +38,8 @@ const whole = many + few
 var allowed = map[string]job{
 	"admin.ConsumerStates": {6 * store.MaxCount, "counts up to 10,000 of each kind"},
 	"flow.listDeferrals":   {5 * store.MaxCount, "counts up to 10,000 of each kind"},
-	"relay.outboxState":    {3 * store.MaxCount, "counts up to 10,000 of each kind"},
+	"relay.outboxState":    {2 * store.MaxCount, "counts up to 10,000 of each kind"},
+	"relay.countDelayed":   {store.MaxCount, "counts up to 10,000"},
 	"flow.freeLanes":       {5000, "a page of 2,000 lanes, with their letters"},
 	"flow.sleepingLanes":   {2000, "a page of 2,000 lanes"},
 	"erasure SELECT":       {35_000, "a page of 1,000 rows, with what keeps each"},
