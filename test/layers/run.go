@@ -75,14 +75,15 @@ func (p *plan) script() string {
 		place := func(dir string) int { return slices.Index(append(slices.Clip(slowest), dir), dir) }
 		return cmp.Or(place(a)-place(b), strings.Compare(a, b))
 	})
+	const singly, inPairs, inThrees = "-p 1 -parallel 6", "-p 2 -parallel 6", "-p 3 -parallel 6"
 	groups := make(map[string][]string)
 	for _, dir := range dirs {
-		c, flags := p.choices[dir], "-p 3 -parallel 6"
+		c, flags := p.choices[dir], inThrees
 		switch {
 		case c.full && slices.Contains(alone, dir):
-			flags = "-p 1 -parallel 6"
+			flags = singly
 		case c.raced:
-			flags = "-p 2 -parallel 6"
+			flags = inPairs
 		}
 		if c.raced {
 			flags += " -race"
@@ -90,7 +91,10 @@ func (p *plan) script() string {
 		groups[flags] = append(groups[flags], "./"+dir)
 	}
 	script := "status=0\n"
-	for _, flags := range slices.Backward(slices.Sorted(maps.Keys(groups))) {
+	for _, flags := range []string{inPairs + " -race", singly + " -race", singly, inThrees} { // the library's own tests fail soonest
+		if len(groups[flags]) == 0 {
+			continue
+		}
 		script += fmt.Sprintf(`go test -json -vet=off -count=1 -timeout 40m -exec "'$0' %s" %s %s || status=1`+"\n", launchArgument, flags, strings.Join(groups[flags], " "))
 	}
 	return script + "exit $status"
