@@ -34,6 +34,12 @@ func (c *told) note(_ context.Context, e outbox.Event) {
 	c.counts[e.Kind]++
 }
 
+func (c *told) String() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return fmt.Sprint(c.counts)
+}
+
 func (c *told) count(kind outbox.EventKind) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -272,7 +272,7 @@ func TestKafkaSinks_ARelayWhosePasswordIsWrongForAWhileTellsOneOutageAndParksNot
 		}
 		send(1)
 		// A broker that is slow at first causes outages, its own and the topic's. One recovery ends them all.
-		require.Eventually(t, func() bool { return published.Load() >= 100 }, patience, 20*time.Millisecond)
+		require.Eventually(t, func() bool { return published.Load() >= 100 }, patience, 20*time.Millisecond, "exactly once: %t; events: %v", exactly, told)
 		require.Eventually(t, func() bool { return !out.Load() }, patience, 20*time.Millisecond, "no recovery is told")
 		outages, recoveries := told.count(outbox.EventOutage), told.count(outbox.EventRecovered)
 		// A timeout of a broker that accepts the login is an outage of the topic, which parks. A slow start can
