@@ -196,7 +196,9 @@ func (b *blame) judge(f failure, through, known bool, s *sorted) failure {
 		f.own, f.final = true, true
 		return f
 	}
-	topic, certain := f.message.Topic, errors.Is(f.err, ErrTopicOutage)
+	topic := f.message.Topic
+	// While its topic takes nothing, an outage of the broker says no more about a message than one of the topic does.
+	certain := errors.Is(f.err, ErrTopicOutage) || errors.Is(f.err, ErrOutage) && !b.topics.takes(topic)
 	before := b.seen[f.message.Number]
 	f.final = !certain && before.clock > 0 && b.topics.workedSince(topic, before.clock)
 	f.own = f.final || !certain && through
