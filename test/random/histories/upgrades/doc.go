@@ -3,7 +3,7 @@
 // A story (draw.go) has a program (package shop), and what its producers send (message.go). The program is built with a release
 // and with the new library (build.go). The story is played twice (play.go), on a real Postgres with a stream in it as the
 // broker (bed.go), and with a model of a payment provider (bank.go). The first time, the release runs alone, and upgrades and
-// rollbacks do nothing. The judge (judge.go) knows the producers' intents, and nothing of the library:
+// rollbacks only restart it. The judge (judge.go) knows the producers' intents, and nothing of the library:
 //
 //   - Each consumer must have booked each of its intents once, and each payment must be charged once.
 //   - The same messages must be left as dead letters or waiting rows as with the release alone.

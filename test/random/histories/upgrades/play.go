@@ -107,7 +107,7 @@ func (p *play) inEach(do func(*database) error) (err error) {
 }
 
 func (p *play) workerOf(service string) *worker {
-	if p.upgraded[service] {
+	if p.new != nil && p.upgraded[service] {
 		return p.new
 	}
 	return p.release
@@ -196,10 +196,7 @@ func (p *play) deploy(ctx context.Context, step script.Step) error {
 			return errUnknown
 		}
 	}
-	if p.new == nil {
-		return nil
-	}
-	if step.Has("migrate") {
+	if p.new != nil && step.Has("migrate") {
 		if err := p.inEach(func(d *database) error { return p.new.do("Migrate", d.address) }); err != nil {
 			return err
 		}
