@@ -35,7 +35,7 @@ var floors = [][]string{
 	{"store", "internal/contract/lenient", "internal/contract/note", "internal/lifecycle", "internal/metered", "internal/rebuild", "internal/roles", "internal/restore/whole"},
 	{"internal/engine"},
 	{"consumer", "outbox", "saga", "jobs", "shards", "internal/msgtype/decoded"},
-	{"broker", "console", "doctor", "health", "metrics", "internal/triage", "internal/repair", "internal/destination", "internal/ondemand", "internal/rehearsal", "internal/sagas/ending"},
+	{"broker", "consumer/internal/membroker", "console", "doctor", "health", "metrics", "internal/triage", "internal/repair", "internal/destination", "internal/ondemand", "internal/rehearsal", "internal/sagas/ending"},
 	{"internal/msgtype", "internal/contract/deployment", "internal/sagas/receiver"},
 	{".", "consumer/consumertest", "consumer/sqs"},
 	{"cmd", "internal/testing"},
