@@ -45,7 +45,9 @@ func (s *Store) BeginBatch(ctx context.Context, claims []store.Claim) (store.Bat
 			version, has := before[asked.Entity]
 			one.turn = s.turnOf(asked)
 			one.turn.Stale = one.turn.Stale || has && version > asked.Version
-			raise(before, asked.Entity, asked.Version)
+			if !one.turn.Stale {
+				raise(before, asked.Entity, asked.Version)
+			}
 		}
 	}
 	if !slices.Contains(held, nil) {
@@ -141,7 +143,9 @@ func (b *batch) release(committed bool) {
 			continue
 		case committed && !one.dropped:
 			one.claim.record = settled(one.claim.record, dedup.Completed, s.clock.now())
-			s.flow.apply(one.asked.Consumer, one.asked.Entity, one.asked.Version)
+			if !s.wasDropped(one.id) {
+				s.flow.apply(one.asked.Consumer, one.asked.Entity, one.asked.Version)
+			}
 		default:
 			delete(s.claims, one.id)
 		}

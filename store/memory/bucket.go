@@ -3,6 +3,7 @@ package memory
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/store"
@@ -34,6 +35,11 @@ func (s *Store) Lease(_ context.Context, request store.LeaseRequest) (lease stor
 		_ = o.save(cursor) // a lost bucket is left out of the result
 	}
 	lease = store.Lease{Origin: "memory", Share: o.share(request.Relay, now)}
+	lease.Unparked = slices.Clone(request.Unparked)
+	for _, one := range o.parked {
+		lease.Unparked = slices.DeleteFunc(lease.Unparked, func(bucket int) bool { return bucket == one.Bucket && !one.Released })
+	}
+	lease.Buckets = slices.Grow(lease.Buckets, lease.Share)
 	held := 0
 	for i := range o.buckets {
 		b := &o.buckets[i]

@@ -81,4 +81,5 @@ func (o *outbox) endCancellations(w *work, committed bool) {
 	}
 	clear(o.delayed[len(kept):])
 	o.delayed = kept
+	o.watches.wake()
 }

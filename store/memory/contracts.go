@@ -42,6 +42,7 @@ func (s *Store) saveContract(contract store.Contract) error {
 	}
 	contract.Terms = bytes.Clone(contract.Terms)
 	s.contracts[contract.Consumer] = contract
+	s.watches.wake()
 	return nil
 }
 
@@ -54,11 +55,6 @@ func (s *Store) Contract(_ context.Context, name string) (store.Contract, error)
 	return store.Contract{Consumer: name, Revision: s.contracts[name].Revision, Terms: bytes.Clone(s.contracts[name].Terms)}, nil
 }
 
-// WatchContract leaves the polls to its caller; see [store.Lifecycle].
-func (*Store) WatchContract(context.Context, string, int64, time.Duration) (news <-chan struct{}, stop func()) {
-	return nil, func() {}
-}
-
 // SaveAudited stores the next revision of a contract, with an entry in the audit trail; see [store.Lifecycle].
 func (s *Store) SaveAudited(_ context.Context, contract store.Contract, entry store.TrailEntry) error {
 	if err := rules.CheckAuthor("save contract", entry.Who, entry.Why); err != nil {
@@ -68,7 +64,7 @@ func (s *Store) SaveAudited(_ context.Context, contract store.Contract, entry st
 	defer s.mu.Unlock()
 	err := s.saveContract(contract)
 	if err == nil {
-		s.noteRepair(store.RepairEntry{Consumer: entry.Consumer, Verb: entry.Verb, Who: entry.Who, Why: entry.Why})
+		s.noteRepair(store.TrailEntry{Consumer: entry.Consumer, Verb: entry.Verb, Who: entry.Who, Why: entry.Why})
 	}
 	return err
 }

@@ -27,7 +27,7 @@ func (s *Store) Expire(ctx context.Context, order store.ExpiryOrder) (store.Expi
 	before := s.clock.now().Add(-order.After)
 	switch order.Part {
 	case store.SweepPublished:
-		done.Removed = expire(&s.outbox.messages, order, func(one stored) bool {
+		done.Removed = expire(&s.outbox.messages, order.Dry, func(one stored) bool {
 			return !one.At.After(before) && one.commit <= count(s.outbox.buckets[one.Bucket()].cursor.Prev)
 		})
 	case store.SweepLetters:
@@ -39,10 +39,10 @@ func (s *Store) Expire(ctx context.Context, order store.ExpiryOrder) (store.Expi
 }
 
 // expire deletes the old entries of all, or only counts them in a dry run.
-func expire[T any](all *[]T, order store.ExpiryOrder, old func(T) bool) int64 {
+func expire[S ~[]T, T any](all *S, dry bool, old func(T) bool) int64 {
 	kept := slices.DeleteFunc(slices.Clone(*all), old)
 	removed := len(*all) - len(kept)
-	if !order.Dry {
+	if !dry {
 		*all = kept
 	}
 	return int64(removed)
@@ -64,11 +64,8 @@ func (s *Store) expireLetters(order store.ExpiryOrder, before time.Time) (remove
 func (s *Store) expireEntries(order store.ExpiryOrder, before time.Time) int64 {
 	s.watched.mu.Lock()
 	defer s.watched.mu.Unlock()
-	oldRepair := func(one store.RepairEntry) bool {
+	return expire(&s.trail, order.Dry, func(one entry) bool {
 		of := s.watched.consumers[rules.Name{Name: one.Consumer}]
 		return one.At.Before(before) && (one.Verb != store.VerbDrop || of == nil || one.At.Before(of.Forgotten))
-	}
-	return expire(&s.repairs, order, oldRepair) +
-		expire(&s.resolutions, order, func(one store.ResolvedEntry) bool { return one.At.Before(before) }) +
-		expire(&s.outbox.audit, order, func(one store.AuditEntry) bool { return one.At.Before(before) })
+	})
 }

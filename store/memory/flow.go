@@ -2,6 +2,7 @@ package memory
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -49,6 +50,7 @@ type source struct{ consumer, topic string }
 // deferred is a message in its lane. Its Lease is zero unless it is taken.
 type deferred struct {
 	store.Due
+	number int64     // in the order of deferral
 	due    time.Time // counts only for the first of a lane
 	letter [16]byte  // for which it holds the lane
 }
@@ -60,7 +62,9 @@ func (s *Store) put(message store.Deferred, delay time.Duration) *deferred {
 		return lane[at]
 	}
 	now := s.clock.now()
-	added := &deferred{Due: store.Due{Deferred: copyDeferred(message), At: now}, due: now.Add(delay)}
+	s.sequence++
+	s.watches.wake()
+	added := &deferred{number: s.sequence, Due: store.Due{Deferred: copyDeferred(message), At: now}, due: now.Add(delay)}
 	s.flow.lanes[message.Lane] = append(lane, added)
 	return added
 }
@@ -97,24 +101,24 @@ func (s *Store) eachDeferred(see func(*deferred)) {
 
 // Defer stores a message at the end of its lane; see [store.Deferring].
 func (s *Store) Defer(_ context.Context, message store.Deferred, delay time.Duration) (first bool, err error) {
-	if err := message.Validate(); err != nil {
-		return false, fmt.Errorf("defer message: %w", err)
-	}
-	s.watched.meet(message.Consumer, s.clock.now())
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	stored := s.put(message, delay)
-	return stored == s.flow.lanes[message.Lane][0] && stored.letter == [16]byte{}, nil
+	return s.deferAll([]store.Deferred{message}, delay)
 }
 
 // DeferAll stores several messages; see [store.BatchDeferring].
-func (s *Store) DeferAll(ctx context.Context, messages []store.Deferred) (due bool, err error) {
+func (s *Store) DeferAll(_ context.Context, messages []store.Deferred) (due bool, err error) {
+	return s.deferAll(messages, 0)
+}
+
+func (s *Store) deferAll(messages []store.Deferred, delay time.Duration) (due bool, err error) {
 	if err := errors.Join(rules.Mapped(messages, store.Deferred.Validate)...); err != nil {
 		return false, fmt.Errorf("defer message: %w", err)
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, message := range messages {
-		first, _ := s.Defer(ctx, message, 0) // it is valid
-		due = due || first
+		s.watched.meet(message.Consumer, s.clock.now())
+		stored := s.put(message, delay)
+		due = due || stored == s.flow.lanes[message.Lane][0] && stored.letter == [16]byte{}
 	}
 	return due, nil
 }
@@ -133,7 +137,7 @@ func (s *Store) TakeDeferred(ctx context.Context, of store.Retrier, limit int, l
 			firsts = append(firsts, one)
 		}
 	}
-	slices.SortFunc(firsts, func(a, b *deferred) int { return a.due.Compare(b.due) })
+	slices.SortFunc(firsts, func(a, b *deferred) int { return cmp.Or(a.due.Compare(b.due), cmp.Compare(a.number, b.number)) })
 	now := s.clock.now()
 	for _, one := range firsts {
 		if len(taken) == limit || one.due.After(now) {
@@ -143,6 +147,7 @@ func (s *Store) TakeDeferred(ctx context.Context, of store.Retrier, limit int, l
 		_, _ = rand.Read(one.Lease[:]) // never fails
 		given := one.Due
 		given.Deferred = copyDeferred(given.Deferred)
+		given.Consumer = of.Consumer
 		if given.Stamp.IsZero() && distrusted.After(given.At) {
 			given.Stamp = given.At
 		}
@@ -174,11 +179,15 @@ func (s *Store) FinishDeferred(_ context.Context, message store.Due) error {
 }
 
 // TendDeferred notes a retrier, frees lanes and counts; see [store.Deferring].
-func (s *Store) TendDeferred(_ context.Context, of store.Retrier, _ time.Duration, most int) (count int, err error) {
+func (s *Store) TendDeferred(_ context.Context, of store.Retrier, every time.Duration, most int) (count int, err error) {
 	s.watched.meet(of.Consumer, s.clock.now())
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.flow.tended[source{of.Consumer.Name, of.Topic}] = s.clock.now()
+	now, from := s.clock.now(), source{of.Consumer.Name, of.Topic}
+	due := now.Sub(s.flow.tended[from]).Abs() >= every
+	if due {
+		s.flow.tended[from] = now
+	}
 	s.eachDeferred(func(one *deferred) {
 		if one.Consumer.Name != of.Consumer.Name {
 			return
@@ -186,13 +195,26 @@ func (s *Store) TendDeferred(_ context.Context, of store.Retrier, _ time.Duratio
 		if !one.ClaimID.IsZero() {
 			count++
 		}
-		if letter := s.letters[one.letter]; letter != nil && letter.Class == dedup.ClassIndeterminate {
-			if record := s.records[letter.ClaimID]; record != nil && record.Status.Terminal() && record.Failure != dedup.ClassIndeterminate {
-				s.remove(one.Lane, func(other *deferred) bool { return other == one })
-			}
+		if due && one.Topic == of.Topic && s.isResolved(s.letters[one.letter]) {
+			s.remove(one.Lane, func(other *deferred) bool { return other == one })
 		}
 	})
 	return min(count, most), nil
+}
+
+// isResolved reports whether a letter, which may be nil, is about an unknown outcome that is known by now.
+func (s *Store) isResolved(letter *store.StoredLetter) bool {
+	if letter == nil || letter.Class != dedup.ClassIndeterminate {
+		return false
+	}
+	record := s.records[letter.ClaimID]
+	return record != nil && record.Status.Terminal() && record.Failure != dedup.ClassIndeterminate
+}
+
+// dropDeferred deletes a message for an operator; see wasDropped.
+func (s *Store) dropDeferred(message *deferred, who, why string) {
+	s.remove(message.Lane, func(other *deferred) bool { return other == message })
+	s.noteRepair(store.TrailEntry{Consumer: message.Consumer.Name, ClaimID: message.ClaimID, Verb: store.VerbDrop, Who: who, Why: why})
 }
 
 // holdLane makes the message of a letter hold its lane.
@@ -222,7 +244,7 @@ func (s *Store) heldBy(letter [16]byte) (held []*deferred) {
 func (s *Store) goesDeferred(letter *store.StoredLetter) bool {
 	s.watched.mu.Lock()
 	defer s.watched.mu.Unlock()
-	reported := rules.Consumer{Consumer: letter.Consumer}.State(s.watched.all()).SeenAt
+	reported := rules.Consumer{Consumer: letter.Consumer}.State(s.watched.reports[rules.NameOf(letter.Consumer)]).SeenAt
 	tended := s.flow.tended[source{letter.Consumer.Name, letter.Topic}]
 	return len(s.heldBy(letter.ID)) > 0 || !letter.Consumer.Shadow && rules.StillTended(tended, reported)
 }
@@ -247,8 +269,17 @@ func (s *Store) isDeferred(id dedup.ClaimID) (is bool) {
 
 // turnOf answers the questions of a claim.
 func (s *Store) turnOf(claim store.Claim) store.Turn {
-	applied, has := s.flow.versions[claim.Entity]
-	return store.Turn{Behind: len(s.flow.lanes[claim.Lane]) > 0, Stale: has && applied > claim.Version}
+	asks := claim.Lane != [16]byte{} || claim.Entity != [16]byte{}
+	if asks && s.wasDropped(claim.ID) {
+		return store.Turn{Stale: true}
+	}
+	return store.Turn{Behind: len(s.flow.lanes[claim.Lane]) > 0, Stale: s.flow.isStale(claim)}
+}
+
+// isStale reports whether a higher version of the claim's entity was applied.
+func (f *flow) isStale(claim store.Claim) bool {
+	applied, ok := f.versions[claim.Entity]
+	return ok && applied > claim.Version
 }
 
 // raise applies a version, if there is an entity.
@@ -325,12 +356,15 @@ func (s *Store) AppliedVersion(_ context.Context, entity [16]byte) (version int6
 
 // run is the mark of a claim.
 type run struct {
-	deaths  int
-	running bool
+	deaths   int
+	running  bool
+	consumer rules.Name
+	at       time.Time
 }
 
 // BeginRuns marks claims whose handlers are about to run; see [store.Marking].
-func (s *Store) BeginRuns(_ context.Context, _ store.Consumer, claims []dedup.ClaimID, alone bool) (deaths []int, err error) {
+func (s *Store) BeginRuns(_ context.Context, consumer store.Consumer, claims []dedup.ClaimID, alone bool) (deaths []int, err error) {
+	s.watched.meet(consumer, s.clock.now())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, claim := range claims {
@@ -338,7 +372,7 @@ func (s *Store) BeginRuns(_ context.Context, _ store.Consumer, claims []dedup.Cl
 		if mark.running {
 			mark.deaths++
 		}
-		mark.running = alone || !found
+		mark.running, mark.consumer, mark.at = alone || !found, rules.NameOf(consumer), s.clock.now()
 		s.flow.runs[claim], deaths = mark, append(deaths, mark.deaths)
 	}
 	return deaths, nil
@@ -358,7 +392,7 @@ func (s *Store) EndRuns(_ context.Context, claims []dedup.ClaimID) error {
 func (s *Store) Dropped(_ context.Context, letter [16]byte) (at time.Time, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, one := range s.repairs {
+	for _, one := range s.trail {
 		if one.Letter == letter && one.Verb == store.VerbDrop {
 			at = one.At
 		}
@@ -383,6 +417,9 @@ func (s *Store) RetryDeferred(_ context.Context, order store.DeferralOrder) (cou
 		if count++; !order.Dry {
 			first.due = now
 		}
+	}
+	if count > 0 && !order.Dry {
+		s.noteRepair(store.TrailEntry{Consumer: order.Consumer, ClaimID: order.ClaimID, Verb: store.VerbRetryDeferred, Who: order.Who, Why: order.Why})
 	}
 	return count, nil
 }

@@ -3,7 +3,6 @@ package memory
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
@@ -70,9 +69,9 @@ func (s *Store) forecast(ctx context.Context, letter *store.StoredLetter) store.
 	forecast := store.Forecast{Letter: *letter, Direct: direct}
 	forecast.Prospect, forecast.Until = s.standing(ctx, letter).Prospect(*letter)
 	rules.Foresee(&forecast, *letter, message, refusal)
-	if holds := s.heldBy(letter.ID); len(holds) > 0 {
-		lane := s.flow.lanes[holds[0].Lane]
-		forecast.Holds, forecast.Behind = true, min(int64(len(lane)-slices.Index(lane, holds[0])-1), store.MaxCount)
+	for _, held := range s.heldBy(letter.ID) {
+		_, behind := s.placeOf(held)
+		forecast.Holds, forecast.Behind = true, max(forecast.Behind, behind)
 	}
 	return forecast
 }

@@ -19,10 +19,10 @@ func (s *Store) Begin(ctx context.Context, asked store.Claim) (store.Unit, *stor
 	if err := ctx.Err(); err != nil {
 		return nil, nil, fmt.Errorf("begin: %w", err)
 	}
-	unit, held := s.take(asked, false)
+	unit, held := s.take(asked)
 	if held != nil && held.Record.Status == dedup.Processing && asked.Wait > 0 {
 		s.waitFor(ctx, asked)
-		unit, held = s.take(asked, false)
+		unit, held = s.take(asked)
 	}
 	if held != nil && !asked.Consumer.Shadow {
 		return nil, held, nil
@@ -34,10 +34,10 @@ func (s *Store) Begin(ctx context.Context, asked store.Claim) (store.Unit, *stor
 }
 
 // take opens a unit, with the claim in it if that is free.
-func (s *Store) take(asked store.Claim, failed bool) (*unit, *store.Held) {
+func (s *Store) take(asked store.Claim) (*unit, *store.Held) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	taken, held := s.hold(asked, failed)
+	taken, held := s.hold(asked, false)
 	return &unit{tx: s.newTx(asked.ID), id: asked.ID, claim: taken}, held
 }
 
@@ -89,22 +89,20 @@ func (s *Store) Fail(_ context.Context, failure store.Failure) (store.Settlement
 		return store.Settlement{}, err
 	}
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	result := store.Settlement{Attempts: s.attempts[failure.Claim.ID].runs + 1}
 	s.attempts[failure.Claim.ID] = failures{result.Attempts, failure.Claim.Consumer, s.clock.now()}
-	s.mu.Unlock()
 
 	letter, final := rules.LetterAfter(failure, result.Attempts)
 	if !final {
 		return result, nil
 	}
-	taken, held := s.take(failure.Claim, true)
+	taken, held := s.hold(failure.Claim, true)
 	if held != nil {
 		result.Held = held
 		return result, nil
 	}
-	close(taken.claim.done)
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	close(taken.done)
 	s.keep(letter)
 	result.Buried = true
 	return result, nil

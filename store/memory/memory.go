@@ -1,9 +1,13 @@
 // Package memory keeps claims, records, sagas and an outbox in memory, for tests and examples. It implements the
 // contract of package store, except that its data is private to the process and lost when that exits.
+//
+// A whole service runs on it with oncebox.On(memory.New()), also in a bubble of package testing/synctest. Create the store in
+// that bubble.
 package memory
 
 import (
 	"context"
+	"crypto/rand"
 	"maps"
 	"slices"
 	"sync"
@@ -16,31 +20,30 @@ import (
 	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
-// Store keeps claims in memory. It implements [store.Inbox], [store.DeadLetters], [store.Outbox], [store.Operator],
-// [store.Records], [store.ProviderCalls], [store.Resolver], [store.Sagas], [store.Repairs], [store.Watched],
-// [store.Sweeping], [store.Batches], [store.Limited], [store.Deferring], [store.Versioned], [store.Marking],
-// [store.Drops] and [store.Forecasting]. It uses the process's clock, offset by [Store.Advance], and is safe for
-// concurrent use.
+// Store keeps claims in memory. It has every tier of package store, but no encryption and no streams. It uses the process's
+// clock, offset by [Store.Advance], and is safe for concurrent use.
 type Store struct {
 	clock   *clock
 	watched *watched
+	home    string
 
 	mu       sync.Mutex // guards the rest
 	claims   map[dedup.ClaimID]*claim
 	attempts map[dedup.ClaimID]failures
 	letters  map[[16]byte]*store.StoredLetter
-	repairs  []store.RepairEntry
 	values   map[string]string
 	outbox   *outbox
 	flow     flow
 
 	contracts map[string]store.Contract
+	trail     []entry // oldest first
+	sequence  int64   // numbers the entries of the trail, and deferred messages
+	watches   watches
 
-	records     map[dedup.ClaimID]*record
-	settling    map[dedup.ClaimID]chan struct{} // closed when it is over
-	floods      map[scopeName]flood
-	calls       map[dedup.ClaimID]rules.Calls
-	resolutions []store.ResolvedEntry
+	records  map[dedup.ClaimID]*record
+	settling map[dedup.ClaimID]chan struct{} // closed when it is over
+	floods   map[scopeName]flood
+	calls    map[dedup.ClaimID]rules.Calls
 
 	sagas     map[dedup.ClaimID]*saga
 	sagaLocks map[dedup.ClaimID]*sagaLock
@@ -62,7 +65,17 @@ var (
 	_ store.Watched       = (*Store)(nil)
 	_ store.Sweeping      = (*Store)(nil)
 	_ store.Limited       = (*Store)(nil)
+	_ store.Checking      = (*Store)(nil)
 )
+
+// Prepare does nothing: the store needs no tables.
+func (*Store) Prepare(context.Context) error { return nil }
+
+// Check returns nil: the store is ready for every use; see [store.Checking].
+func (*Store) Check(context.Context, store.Use) error { return nil }
+
+// Ungranted returns nothing: the store has no privileges; see [store.Checking].
+func (*Store) Ungranted(context.Context) ([]store.Ungranted, error) { return nil, nil }
 
 // MaxUnits returns 0: any number of units can be open; see [store.Limited].
 func (*Store) MaxUnits() int { return 0 }
@@ -89,7 +102,7 @@ type failures struct {
 
 // New returns an empty store.
 func New() *Store {
-	clock := new(clock)
+	clock, watches := new(clock), make(watches)
 	return &Store{
 		clock:    clock,
 		watched:  newWatched(),
@@ -97,7 +110,9 @@ func New() *Store {
 		attempts: make(map[dedup.ClaimID]failures),
 		letters:  make(map[[16]byte]*store.StoredLetter),
 		values:   make(map[string]string),
-		outbox:   newOutbox(clock),
+		outbox:   newOutbox(clock, watches),
+		watches:  watches,
+		home:     rand.Text(),
 		flow:     newFlow(),
 
 		contracts: make(map[string]store.Contract),
@@ -139,4 +154,9 @@ func (s *Store) Now(context.Context) (time.Time, error) { return s.clock.now(), 
 
 // Advance moves the store's clock by d, so that tests need not wait for a lease to run out. A
 // negative d moves it back.
-func (s *Store) Advance(d time.Duration) { s.clock.ahead.Add(int64(d)) }
+func (s *Store) Advance(d time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.clock.ahead.Add(int64(d))
+	s.watches.wake()
+}

@@ -3,7 +3,6 @@ package memory
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/store"
@@ -39,10 +38,7 @@ func (s *Store) order(verb string, order store.Order, detail string, run func(*s
 	if one == nil || order.Expect != "" && one.State() != order.Expect || !run(one) {
 		return fmt.Errorf("%s: %w", verb, store.ErrNotParked)
 	}
-	s.outbox.audit = append(s.outbox.audit, store.AuditEntry{
-		At: s.clock.now(), Verb: verb, Who: order.Who, Why: order.Why,
-		Number: order.Number, MessageID: one.ID, Topic: one.Topic, Detail: detail,
-	})
+	s.noteParked(one, verb, order, detail)
 	return nil
 }
 
@@ -84,7 +80,7 @@ func (s *Store) EditHeaders(_ context.Context, order store.Order, set map[string
 	})
 }
 
-// ResetOutbox has nothing to do: memory is not restored elsewhere; see [store.Operator].
+// ResetOutbox has nothing to do: the cursors are valid in a clone too; see [store.Operator].
 func (s *Store) ResetOutbox(context.Context, store.Order) error { return nil }
 
 // State returns a summary of the outbox; see [store.Operator].
@@ -96,8 +92,7 @@ func (s *Store) State(context.Context) (state store.OutboxState, err error) {
 		b := &o.buckets[i]
 		one := store.BucketState{Bucket: i, Owned: !b.free(now), Epoch: b.cursor.Epoch, SavedAgo: now.Sub(b.savedAt)}
 		for _, message := range o.messages {
-			passed := message.commit <= count(b.cursor.Prev) || message.commit <= count(b.cursor.Cur) && message.Number <= b.cursor.Last
-			if message.Bucket() == i && !passed {
+			if message.Bucket() == i && !o.isPublished(message) {
 				one.Oldest = max(now.Sub(message.At), time.Nanosecond) // zero would mean that nothing waits
 				break
 			}
@@ -118,18 +113,6 @@ func (s *Store) State(context.Context) (state store.OutboxState, err error) {
 	}
 	state.Delayed = int64(len(o.delayed))
 	return state, nil
-}
-
-// Audit returns the latest changes; see [store.Operator].
-func (s *Store) Audit(_ context.Context, limit int) ([]store.AuditEntry, error) {
-	if limit < 0 {
-		return nil, fmt.Errorf("list changes: limit: %d is negative", limit)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	entries := slices.Clone(s.outbox.audit)
-	slices.Reverse(entries)
-	return entries[:min(limit, len(entries))], nil
 }
 
 // CountParkedUntil counts the messages that have been parked for a while; see [store.ParkedCounter].

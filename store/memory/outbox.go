@@ -21,13 +21,14 @@ type outbox struct {
 	clock    *clock
 	commits  int64
 	number   int64
+	delays   int64 // numbers the delayed messages
 	messages []stored
 	delayed  []delayed
 	buckets  [store.Buckets]bucket
 	relays   map[store.RelayID]time.Time // when each registration expires
 	parked   map[int64]*store.ParkedMessage
 	retryAt  map[int64]time.Time // of what is parked
-	audit    []store.AuditEntry
+	watches  watches             // the store's
 	appended *bell.Bell
 }
 
@@ -39,13 +40,14 @@ type stored struct {
 
 type delayed struct {
 	store.Message
-	dueAt time.Time
-	held  *cancellation // nil unless an open transaction has canceled it
+	number int64
+	dueAt  time.Time
+	held   *cancellation // nil unless an open transaction has canceled it
 }
 
-func newOutbox(clock *clock) *outbox {
+func newOutbox(clock *clock, watches watches) *outbox {
 	o := &outbox{
-		clock:  clock,
+		clock: clock, watches: watches,
 		relays: make(map[store.RelayID]time.Time), parked: make(map[int64]*store.ParkedMessage),
 		retryAt: make(map[int64]time.Time), appended: bell.New(),
 	}
@@ -81,13 +83,15 @@ func (o *outbox) commit(messages []store.Message) {
 	o.commits++
 	for _, one := range messages {
 		if one.Delay > 0 {
-			o.delayed = append(o.delayed, delayed{Message: one, dueAt: o.clock.now().Add(one.Delay)})
+			o.delays++
+			o.delayed = append(o.delayed, delayed{Message: one, number: o.delays, dueAt: o.clock.now().Add(one.Delay)})
 			continue
 		}
 		o.number++
 		o.messages = append(o.messages, stored{store.Outgoing{Message: one, Number: o.number, At: o.clock.now()}, o.commits})
 	}
 	o.appended.Ring()
+	o.watches.wake()
 }
 
 // Appended returns a channel that is signalled when messages are committed; see [store.Outbox].
@@ -135,6 +139,12 @@ func (o *outbox) page(c store.Cursor, limit store.Limit) store.Page {
 		}
 	}
 	return page
+}
+
+// isPublished reports whether the saved cursor of a message's bucket has passed the message.
+func (o *outbox) isPublished(message stored) bool {
+	cursor := o.buckets[message.Bucket()].cursor
+	return message.commit <= count(cursor.Prev) || message.commit <= count(cursor.Cur) && message.Number <= cursor.Last
 }
 
 func count(snapshot string) int64 {

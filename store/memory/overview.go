@@ -48,9 +48,8 @@ func (s *Store) consumerStates() map[rules.Name]*store.ConsumerState {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	states := make(map[rules.Name]*store.ConsumerState)
-	all := w.all()
 	for name, one := range w.consumers {
-		states[name] = new(one.State(all))
+		states[name] = new(one.State(w.reports[name]))
 	}
 	return states
 }

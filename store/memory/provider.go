@@ -37,12 +37,12 @@ func (s *Store) DismissCalls(ctx context.Context, lease store.RecordLease, who, 
 	if err := (store.Order{Who: who, Why: why}).Validate(); err != nil {
 		return fmt.Errorf("dismiss calls: %w", err)
 	}
-	return s.change(ctx, lease.ClaimID, func(r *record, now time.Time) error {
+	return s.change(ctx, lease.ClaimID, func(r *record, _ time.Time) error {
 		if err := r.CheckOwner(lease); err != nil {
 			return err
 		}
 		s.calls[r.ID] = s.calls[r.ID].Dismiss(lease.Generation)
-		s.note(now, lease.ClaimID, store.ResolveReopened, who, why)
+		s.noteResolution(lease.ClaimID, store.ResolveReopened, who, why)
 		return nil
 	})
 }

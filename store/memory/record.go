@@ -191,7 +191,7 @@ func (s *Store) SettleRecord(ctx context.Context, lease store.RecordLease, endin
 			s.keep(*ending.Letter)
 		}
 		if ending.Who != "" {
-			s.note(s.clock.now(), lease.ClaimID, ending.Verb(), ending.Who, ending.Why)
+			s.noteResolution(lease.ClaimID, ending.Verb(), ending.Who, ending.Why)
 		}
 	})
 }

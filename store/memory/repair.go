@@ -58,7 +58,7 @@ func (s *Store) ForgetClaim(_ context.Context, order store.ClaimOrder) error {
 		return fmt.Errorf("forget claim: %w", err)
 	}
 	s.freeClaim(order.ClaimID)
-	s.noteRepair(store.RepairEntry{Consumer: found.Consumer, ClaimID: order.ClaimID, Verb: store.VerbForget, Who: order.Who, Why: order.Why})
+	s.noteRepair(store.TrailEntry{Consumer: found.Consumer, ClaimID: order.ClaimID, Verb: store.VerbForget, Who: order.Who, Why: order.Why})
 	return nil
 }
 
@@ -66,24 +66,6 @@ func (s *Store) ForgetClaim(_ context.Context, order store.ClaimOrder) error {
 func (s *Store) freeClaim(id dedup.ClaimID) {
 	delete(s.claims, id)
 	delete(s.attempts, id)
-}
-
-// noteRepair records a change. The store is locked.
-func (s *Store) noteRepair(entry store.RepairEntry) {
-	entry.At = s.clock.now()
-	s.repairs = append(s.repairs, entry)
-}
-
-// Repaired returns the latest changes; see [store.Repairs].
-func (s *Store) Repaired(_ context.Context, limit int) ([]store.RepairEntry, error) {
-	if err := rules.CheckLimit("list repairs", limit); err != nil {
-		return nil, err
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	entries := slices.Clone(s.repairs)
-	slices.Reverse(entries)
-	return entries[:min(limit, len(entries))], nil
 }
 
 // ListLetters returns dead letters without metadata and payload; see [store.Repairs].
@@ -145,7 +127,7 @@ func (s *Store) DropLetter(ctx context.Context, order store.LetterOrder) error {
 func (s *Store) dropLetter(letter *store.StoredLetter, order store.LetterOrder, verb string) {
 	delete(s.letters, letter.ID)
 	s.freeLanes(letter.ID)
-	s.noteRepair(store.RepairEntry{
+	s.noteRepair(store.TrailEntry{
 		Consumer: letter.Consumer.Name, ClaimID: letter.ClaimID, Letter: letter.ID, Verb: verb, Who: order.Who, Why: order.Why,
 	})
 }

@@ -3,7 +3,6 @@ package memory
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -16,18 +15,13 @@ import (
 type watched struct {
 	mu        sync.Mutex // guards the rest; it may be locked while the store is
 	consumers map[rules.Name]*rules.Consumer
-	reports   map[reporter]rules.Report
+	reports   map[rules.Name]rules.Reports
 	sweeps    map[store.SweepPart]store.SweepState
-}
-
-type reporter struct {
-	consumer rules.Name
-	process  [16]byte
 }
 
 func newWatched() *watched {
 	return &watched{
-		consumers: make(map[rules.Name]*rules.Consumer), reports: make(map[reporter]rules.Report),
+		consumers: make(map[rules.Name]*rules.Consumer), reports: make(map[rules.Name]rules.Reports),
 		sweeps: make(map[store.SweepPart]store.SweepState),
 	}
 }
@@ -44,8 +38,17 @@ func (w *watched) meet(consumer store.Consumer, now time.Time) {
 	found.Retention = max(found.Retention, consumer.Retention)
 }
 
-// all returns the reports. The mutex is held.
-func (w *watched) all() rules.Reports { return slices.Collect(maps.Values(w.reports)) }
+// editSettings changes the stored reports of a consumer and of its shadow.
+func (w *watched) editSettings(consumer string, edit func(*store.Settings)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, shadow := range []bool{false, true} {
+		reports := w.reports[rules.Name{Name: consumer, Shadow: shadow}]
+		for i := range reports {
+			edit(&reports[i].Settings)
+		}
+	}
+}
 
 // ReportConsumer stores a report; see [store.Watched].
 func (s *Store) ReportConsumer(_ context.Context, told store.Report) error {
@@ -56,7 +59,10 @@ func (s *Store) ReportConsumer(_ context.Context, told store.Report) error {
 	w.meet(told.Consumer, now)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.reports[reporter{rules.NameOf(told.Consumer), told.Process}] = rules.NewReport(told, w.all().Last(told.Consumer), now)
+	name := rules.NameOf(told.Consumer)
+	report := rules.NewReport(told, w.reports[name].Last(told.Consumer), now)
+	others := slices.DeleteFunc(w.reports[name], func(one rules.Report) bool { return one.Process == told.Process })
+	w.reports[name] = append(others, report)
 	return nil
 }
 
@@ -73,7 +79,13 @@ func (s *Store) Reports(ctx context.Context, limit int) ([]store.Reported, error
 func (s *Store) FindReports(_ context.Context, consumer string, which store.ReportSet) ([]store.Reported, error) {
 	s.watched.mu.Lock()
 	defer s.watched.mu.Unlock()
-	return s.watched.all().Find(consumer, which, s.clock.now())
+	var reports rules.Reports
+	for name, own := range s.watched.reports {
+		if consumer == "" || name.Name == consumer {
+			reports = append(reports, own...)
+		}
+	}
+	return reports.Find(consumer, which, s.clock.now())
 }
 
 // RetireJob declares a job out of use; see [store.Retiring].
@@ -81,16 +93,18 @@ func (s *Store) RetireJob(_ context.Context, name, who, why string) error {
 	if err := (store.Order{Who: who, Why: why}).Validate(); err != nil {
 		return fmt.Errorf("retire job: %w", err)
 	}
-	w := s.watched
-	w.mu.Lock()
-	defer w.mu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	err := fmt.Errorf("retire job: %w", store.ErrNoJob)
-	for by, one := range w.reports {
-		if by.consumer.Name == name && one.Settings.Job != nil {
-			job := *one.Settings.Job // readers share the original
-			job.Retired, one.Settings.Job = true, &job
-			w.reports[by], err = one, nil
+	s.watched.editSettings(name, func(settings *store.Settings) {
+		if settings.Job != nil {
+			job := *settings.Job // readers share the original
+			job.Retired = true
+			settings.Job, err = &job, nil
 		}
+	})
+	if err == nil {
+		s.noteRepair(store.TrailEntry{Consumer: name, Verb: store.VerbRetire, Who: who, Why: why})
 	}
 	return err
 }
@@ -116,18 +130,10 @@ func (s *Store) RetireConsumer(_ context.Context, order store.RetireOrder) error
 	defer s.mu.Unlock()
 	s.eachDeferred(func(one *deferred) {
 		if order.DropDeferred && one.Consumer.Name == order.Consumer && one.letter == [16]byte{} {
-			s.remove(one.Lane, func(other *deferred) bool { return other == one })
-			s.noteRepair(store.RepairEntry{Consumer: order.Consumer, ClaimID: one.ClaimID, Verb: store.VerbDrop, Who: order.Who, Why: order.Why})
+			s.dropDeferred(one, order.Who, order.Why)
 		}
 	})
-	s.noteRepair(store.RepairEntry{Consumer: order.Consumer, Verb: store.VerbRetire, Who: order.Who, Why: order.Why})
-	s.watched.mu.Lock()
-	defer s.watched.mu.Unlock()
-	for by, one := range s.watched.reports {
-		if by.consumer.Name == order.Consumer {
-			one.Settings.Retired = true
-			s.watched.reports[by] = one
-		}
-	}
+	s.noteRepair(store.TrailEntry{Consumer: order.Consumer, Verb: store.VerbRetire, Who: order.Who, Why: order.Why, Detail: order.Detail})
+	s.watched.editSettings(order.Consumer, func(settings *store.Settings) { settings.Retired = true })
 	return nil
 }

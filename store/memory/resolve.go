@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/internal/rules"
 )
@@ -53,23 +52,6 @@ func (s *Store) Resolve(ctx context.Context, asked store.Resolution, write func(
 		if asked.Verb == store.ResolveReopened {
 			s.calls[asked.ClaimID] = s.calls[asked.ClaimID].Dismiss(s.records[asked.ClaimID].Generation)
 		}
-		s.note(s.clock.now(), asked.ClaimID, asked.Verb, asked.Who, asked.Why)
+		s.noteResolution(asked.ClaimID, asked.Verb, asked.Who, asked.Why)
 	})
-}
-
-// note records a resolution. The store's mutex is held.
-func (s *Store) note(at time.Time, claim dedup.ClaimID, verb store.Verb, who, why string) {
-	s.resolutions = append(s.resolutions, store.ResolvedEntry{At: at, ClaimID: claim, Verb: verb, Who: who, Why: why})
-}
-
-// Resolutions returns the latest changes; see [store.Resolver].
-func (s *Store) Resolutions(_ context.Context, limit int) ([]store.ResolvedEntry, error) {
-	if err := rules.CheckLimit("list resolutions", limit); err != nil {
-		return nil, err
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	entries := slices.Clone(s.resolutions)
-	slices.Reverse(entries)
-	return entries[:min(limit, len(entries))], nil
 }

@@ -15,7 +15,7 @@ var _ store.Staleness = (*Store)(nil)
 func (s *Store) NoteStale(_ context.Context, claim store.Claim) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.turnOf(claim).Stale {
+	if s.flow.isStale(claim) {
 		s.flow.stale[claim.Entity] = rules.AfterStale(s.flow.stale[claim.Entity], claim, s.flow.versions[claim.Entity], s.clock.now())
 	}
 	return nil
@@ -55,9 +55,7 @@ func (s *Store) ResetVersions(_ context.Context, order store.VersionOrder) (coun
 		}
 	}
 	if count > 0 && !order.Dry {
-		s.repairs = append(s.repairs, store.RepairEntry{
-			At: s.clock.now(), Consumer: order.Consumer, ClaimID: order.Entity, Verb: store.VerbResetVersions, Who: order.Who, Why: order.Why,
-		})
+		s.noteRepair(store.TrailEntry{Consumer: order.Consumer, ClaimID: order.Entity, Verb: store.VerbResetVersions, Who: order.Who, Why: order.Why})
 	}
 	return count, nil
 }

@@ -41,9 +41,8 @@ func (s *Store) forgetUntil(order store.SweepOrder) map[rules.Name]time.Time {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	until := make(map[rules.Name]time.Time, len(w.consumers))
-	all := w.all()
 	for name, one := range w.consumers {
-		if until[name] = one.ForgetUnder(order, all, now); !order.Dry {
+		if until[name] = one.ForgetUnder(order, w.reports[name], now); !order.Dry {
 			one.Forgotten = until[name]
 		}
 	}
@@ -69,7 +68,7 @@ type sweep struct {
 }
 
 // drop deletes the expired entries of all, or only counts them in a dry run.
-func drop[V any](s sweep, all map[dedup.ClaimID]V, over func(id dedup.ClaimID, one V) bool) (removed int64) {
+func drop[K comparable, V any](s sweep, all map[K]V, over func(id K, one V) bool) (removed int64) {
 	for id, one := range all {
 		if over(id, one) {
 			removed++
@@ -81,7 +80,7 @@ func drop[V any](s sweep, all map[dedup.ClaimID]V, over func(id dedup.ClaimID, o
 	return removed
 }
 
-func (s sweep) hasLetter(id dedup.ClaimID) bool {
+func (s *Store) hasLetter(id dedup.ClaimID) bool {
 	for _, letter := range s.letters {
 		if letter.ClaimID == id {
 			return true
@@ -91,8 +90,8 @@ func (s sweep) hasLetter(id dedup.ClaimID) bool {
 }
 
 // sagaLives reports whether a record was taken on behalf of a saga that may ask for it.
-func (s sweep) sagaLives(one *record) bool {
-	saga := s.Store.sagas[one.Saga]
+func (s *Store) sagaLives(one *record) bool {
+	saga := s.sagas[one.Saga]
 	return saga != nil && saga.EndedAt.IsZero()
 }
 
@@ -139,9 +138,24 @@ func (s sweep) sagas() int64 {
 }
 
 func (s sweep) remains() int64 {
-	return drop(s, s.attempts, func(id dedup.ClaimID, one failures) bool {
-		return one.last.Before(s.until[rules.NameOf(one.consumer)]) && !s.isDeferred(id)
+	attempts := drop(s, s.attempts, func(id dedup.ClaimID, one failures) bool {
+		return one.last.Before(s.until[rules.NameOf(one.consumer)]) && !s.hasLetter(id) && !s.isDeferred(id)
 	})
+	runs := drop(s, s.flow.runs, func(_ dedup.ClaimID, one run) bool { return one.at.Before(s.until[one.consumer]) })
+	floods := drop(s, s.floods, func(_ scopeName, one flood) bool { return one.minute.Before(s.now.Add(-time.Hour)) })
+	return attempts + runs + floods + s.reports()
+}
+
+// reports deletes those of silent processes, except each consumer's last.
+func (s sweep) reports() (removed int64) {
+	s.watched.mu.Lock()
+	defer s.watched.mu.Unlock()
+	for name, reports := range s.watched.reports {
+		until := rules.Earliest(s.now.Add(-rules.ReportsKept), reports.Last(reports[0].Consumer).At)
+		removed += expire(&reports, s.order.Dry, func(one rules.Report) bool { return one.At.Before(until) })
+		s.watched.reports[name] = reports
+	}
+	return removed
 }
 
 var _ store.Distrusting = (*Store)(nil)
@@ -177,6 +191,6 @@ func (s *Store) Distrust(_ context.Context, order store.DistrustOrder) error {
 		until = order.Until
 	}
 	found.Distrusted = rules.Latest(found.Distrusted, until.Add(order.For))
-	s.noteRepair(store.RepairEntry{Consumer: order.Consumer, Verb: store.VerbDistrust, Who: order.Who, Why: order.Why})
+	s.noteRepair(store.TrailEntry{Consumer: order.Consumer, Verb: store.VerbDistrust, Who: order.Who, Why: order.Why})
 	return nil
 }

@@ -21,6 +21,9 @@ func TxFrom(ctx context.Context) (*Tx, error) {
 	return nil, store.ErrNoTx
 }
 
+// TxFrom is the function [TxFrom], for a service.
+func (*Store) TxFrom(ctx context.Context) (*Tx, error) { return TxFrom(ctx) }
+
 // Tx is a transaction. Its writes become visible when its unit commits. After the handler has returned, every call
 // fails with [store.ErrTxClosed].
 type Tx struct {
@@ -201,7 +204,9 @@ func (u *unit) complete() {
 	if u.claim != nil {
 		u.claim.record = settled(u.claim.record, dedup.Completed, u.tx.store.clock.now())
 		close(u.claim.done)
-		u.tx.store.flow.apply(u.asked.Consumer, u.asked.Entity, u.asked.Version)
+		if !u.turn.Stale {
+			u.tx.store.flow.apply(u.asked.Consumer, u.asked.Entity, u.asked.Version)
+		}
 	}
 }
 
@@ -229,7 +234,7 @@ func (u *unit) CommitAndBegin(ctx context.Context, claim store.Claim) (store.Uni
 	if err := u.Commit(ctx); err != nil || claim.Entity != [16]byte{} || u.tx.store.check(claim) != nil {
 		return nil, err
 	}
-	if next, held := u.tx.store.take(claim, false); held == nil {
+	if next, held := u.tx.store.take(claim); held == nil {
 		return next, next.askForTurn(ctx, claim) // without an entity it can't fail
 	}
 	return nil, nil
