@@ -234,8 +234,7 @@ func (f *function) start(ctx context.Context) (*run, error) {
 		return nil, err
 	}
 	if r.router != nil {
-		go func() { _ = r.router.Run(lasting) }() // it can't fail, since its subscriptions exist
-		<-r.router.Running()
+		r.runRouter(lasting)
 	}
 	if st := f.db.roles.Outbox; st != nil && r.relay != nil && f.appended == nil {
 		f.appended, _ = st.Appended() // for as long as the process lives

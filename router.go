@@ -36,7 +36,7 @@ func (r *run) newRouter() (err error) {
 		return mistake.Within("database", err)
 	}
 	logger := failures{to: r.config.Logger, tally: new(logs.Tally)}
-	if r.router, err = message.NewRouter(message.RouterConfig{CloseTimeout: r.longestGrace()}, logger); err != nil {
+	if r.router, err = message.NewRouter(message.RouterConfig{CloseTimeout: 2 * r.longestGrace()}, logger); err != nil {
 		return err
 	}
 	var wrong []error
@@ -65,6 +65,18 @@ func (r *run) newRouter() (err error) {
 		r.feeds, wrong = append(r.feeds, from), append(wrong, mistake.Within(mistake.Consumer(one.name), err))
 	}
 	return errors.Join(wrong...)
+}
+
+// runRouter starts the router. The result is closed when all subscriptions and handlers have ended, since the router then closes
+// itself. An earlier Router.Close would hold a mutex while it waits for them, which stops the clock of testing/synctest.
+func (r *run) runRouter(ctx context.Context) <-chan struct{} {
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_ = r.router.Run(ctx) // it can't fail, since its subscriptions exist
+	}()
+	<-r.router.Running()
+	return ended
 }
 
 // longestGrace leaves the slowest handler the time to commit.

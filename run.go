@@ -116,10 +116,10 @@ func (r *run) all(ctx context.Context, stopReading func()) error {
 // work runs all that can publish, until ctx ends.
 func (r *run) work(ctx context.Context, stopReading func()) error {
 	parts, ctx := errgroup.WithContext(ctx)
+	var handled <-chan struct{}
 	if r.router != nil {
 		r.contracts.FollowOnce(ctx) // the start may have taken long
-		parts.Go(func() error { return r.router.Run(ctx) })
-		<-r.router.Running() // it can't fail before, since its subscriptions exist
+		handled = r.runRouter(ctx)
 		parts.Go(func() error { r.contracts.Renew(ctx); return nil })
 		parts.Go(func() error { r.contracts.Follow(ctx); return nil })
 	}
@@ -153,8 +153,12 @@ func (r *run) work(ctx context.Context, stopReading func()) error {
 	r.monitor.ready.Store(false)
 	r.config.Logger.InfoContext(ctx, "service is stopping")
 	stopReading()
-	if r.router != nil && r.router.Close() != nil {
-		r.config.Logger.WarnContext(ctx, "handlers ignore the end of their context: their messages are redelivered")
+	if r.router != nil {
+		select {
+		case <-handled:
+		case <-time.After(r.longestGrace()):
+			r.config.Logger.WarnContext(ctx, "handlers ignore the end of their context: their messages are redelivered")
+		}
 	}
 	return parts.Wait()
 }
