@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/testing/extent"
-	"github.com/oncebox/oncebox/test/random/histories/script"
+	"github.com/oncebox/oncebox/test/random/rig/script"
 )
 
 func TestHistories_EachMessageEndsAsPromised(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
-	"github.com/oncebox/oncebox/test/random/histories/script"
+	"github.com/oncebox/oncebox/test/random/rig/script"
 )
 
 // -against leaves the files lifecycle*.go out for a release that lacks what they call.

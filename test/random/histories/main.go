@@ -19,9 +19,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/internal/testing/embedpg"
-	"github.com/oncebox/oncebox/test/random/histories/script"
 	"github.com/oncebox/oncebox/test/random/histories/upgrades"
 	"github.com/oncebox/oncebox/test/random/rig"
+	"github.com/oncebox/oncebox/test/random/rig/script"
 )
 
 func main() {

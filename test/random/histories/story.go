@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/oncebox/oncebox/test/random/histories/script"
+	"github.com/oncebox/oncebox/test/random/rig/script"
 )
 
 type (

@@ -15,7 +15,7 @@ import (
 )
 
 // sources are the folders of the worker, which replace those of a commit.
-var sources = []string{"test/random/histories/upgrades/worker", "test/random/histories/upgrades/shop", "test/random/histories/script", "test/random/rig"}
+var sources = []string{"test/random/histories/upgrades/worker", "test/random/histories/upgrades/shop", "test/random/rig"}
 
 // output runs a command in a folder.
 func output(ctx context.Context, dir, name string, args ...string) (string, error) {

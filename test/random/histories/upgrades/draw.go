@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/oncebox/oncebox/test/random/histories/script"
+	"github.com/oncebox/oncebox/test/random/rig/script"
 )
 
 // chance is a word, and the percentage of steps that have it.

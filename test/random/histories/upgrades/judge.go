@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/oncebox/oncebox/test/random/histories/script"
 	"github.com/oncebox/oncebox/test/random/histories/upgrades/shop"
+	"github.com/oncebox/oncebox/test/random/rig/script"
 )
 
 // books are what a story has left.

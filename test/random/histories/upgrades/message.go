@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/outbox"
-	"github.com/oncebox/oncebox/test/random/histories/script"
 	"github.com/oncebox/oncebox/test/random/histories/upgrades/shop"
+	"github.com/oncebox/oncebox/test/random/rig/script"
 )
 
 // sent is a step such as "send o1 refund event_type alias". Its name is the ID of its intent, so a second step with that name is a

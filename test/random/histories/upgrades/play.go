@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncebox/oncebox/test/random/histories/script"
 	"github.com/oncebox/oncebox/test/random/histories/upgrades/shop"
+	"github.com/oncebox/oncebox/test/random/rig/script"
 )
 
 // play is a story as it is being played. Each database runs the same services: "first", and "second" with the consumers that

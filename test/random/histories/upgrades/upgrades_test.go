@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/testing/extent"
-	"github.com/oncebox/oncebox/test/random/histories/script"
+	"github.com/oncebox/oncebox/test/random/rig/script"
 )
 
 // releases returns those of the Makefile that have a service.

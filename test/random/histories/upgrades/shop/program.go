@@ -21,7 +21,7 @@ import (
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store/postgres"
-	"github.com/oncebox/oncebox/test/random/histories/script"
+	"github.com/oncebox/oncebox/test/random/rig/script"
 )
 
 // Topic has all messages.

@@ -17,7 +17,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store/postgres"
-	"github.com/oncebox/oncebox/test/random/histories/script"
+	"github.com/oncebox/oncebox/test/random/rig/script"
 )
 
 // Connections is the size of a worker's pool for each database.
