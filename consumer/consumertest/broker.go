@@ -12,7 +12,8 @@ import (
 )
 
 // Broker is a broker in memory, on which whole services run without a server. With store/memory, they can run in the simulated
-// time of package testing/synctest. The zero value is ready, is safe for concurrent use, and must not be copied after its first use.
+// time of package testing/synctest; set their Config.NoSignals there, or Go crashes.
+// The zero value is ready, is safe for concurrent use, and must not be copied after its first use.
 //
 // It behaves as broker/nats does with Create, and delivers the same metadata: every consumer of a topic gets each message, a
 // consumer's position outlasts its service, and messages can be delivered for 7 days. If several services run one consumer, one

@@ -20,10 +20,11 @@
 // [New] for handlers of consumer.New, and [NewLeased] with a [Provider] for those of consumer.NewLeased.
 // [EndpointSurvives] is for transactional HTTP endpoints, and [SagaSurvives] for a saga with its receivers. [Sign] signs a webhook.
 // Take the store from [Postgres], from package store/mongodb or store/dynamodb, or from store/memory, which needs no server.
+// On a [Broker], a whole service runs without a server, also in simulated time.
 //
 // # Limits
 //
 // A simulated crash ends the handler's goroutine and disconnects its consumer from the store and the
 // provider. Unlike in a real crash, the handler's deferred functions and the goroutines that it started
-// still run. There is no broker: the test chooses the number and order of deliveries.
+// still run. A harness has no broker: the test chooses the number and order of deliveries.
 package consumertest
