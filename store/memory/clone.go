@@ -21,6 +21,7 @@ func (s *Store) Clone() *Store {
 		}
 	}
 	c.letters, c.trail, c.sequence = cloneValues(s.letters), slices.Clone(s.trail), s.sequence
+	c.letterAt, c.letterOffset = s.letterAt, s.letterOffset
 	// Invariant: the values of these maps, and all payloads and headers, are replaced and never modified.
 	c.attempts, c.values, c.contracts = maps.Clone(s.attempts), maps.Clone(s.values), maps.Clone(s.contracts)
 	c.records, c.floods, c.calls = maps.Clone(s.records), maps.Clone(s.floods), maps.Clone(s.calls)
@@ -32,7 +33,7 @@ func (s *Store) Clone() *Store {
 }
 
 // Home returns a word that a clone does not keep; see package store. It never fails.
-func (s *Store) Home(context.Context) (string, error) { return s.home, nil }
+func (s yielding) Home(context.Context) (string, error) { return s.home, nil }
 
 func (o *outbox) copyTo(c *outbox) {
 	c.commits, c.number, c.delays, c.buckets = o.commits, o.number, o.delays, o.buckets

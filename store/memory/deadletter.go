@@ -6,6 +6,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/internal/rules"
@@ -38,7 +39,18 @@ func (s *Store) keep(letter store.DeadLetter) {
 	letter.Scope, letter.Reason = "", rules.Cut(letter.Reason)
 	letter.Metadata = maps.Clone(letter.Metadata)
 	letter.Payload = bytes.Clone(letter.Payload)
-	s.letters[letter.ID()] = &store.StoredLetter{DeadLetter: letter, ID: letter.ID(), Seen: 1, FirstAt: now, LastAt: now}
+	s.letters[letter.ID()] = &store.StoredLetter{DeadLetter: letter, ID: letter.ID(), Seen: 1, FirstAt: s.nextFirstAt(now), LastAt: now}
+}
+
+// nextFirstAt sets the letters of one instant a nanosecond apart. They are redriven in the order of that time, and the clock stands
+// still in a bubble of package testing/synctest.
+func (s *Store) nextFirstAt(now time.Time) time.Time {
+	if now.Equal(s.letterAt) {
+		s.letterOffset++
+	} else {
+		s.letterAt, s.letterOffset = now, 0
+	}
+	return now.Add(s.letterOffset)
 }
 
 // Letters returns dead letters, newest first; see [store.DeadLetters].

@@ -15,7 +15,7 @@ import (
 var _ store.DeferralReader = (*Store)(nil)
 
 // Deferrals summarizes what each consumer has deferred; see [store.DeferralReader].
-func (s *Store) Deferrals(context.Context) (all []store.Deferrals, err error) {
+func (s yielding) Deferrals(context.Context) (all []store.Deferrals, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	lanes := make(map[string][][]*deferred) // by consumer
@@ -68,7 +68,7 @@ func (s *Store) countLane(sum *store.Deferrals, lane []*deferred, now time.Time)
 }
 
 // FindDeferred returns up to 100 deferred messages of a claim; see [store.DeferralReader].
-func (s *Store) FindDeferred(_ context.Context, claim dedup.ClaimID) (all []store.DeferredState, err error) {
+func (s yielding) FindDeferred(_ context.Context, claim dedup.ClaimID) (all []store.DeferredState, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var found []*deferred

@@ -23,6 +23,7 @@ import (
 // Store keeps claims in memory. It has every tier of package store, but no encryption and no streams. It uses the process's
 // clock, offset by [Store.Advance], and is safe for concurrent use.
 type Store struct {
+	nested
 	clock   *clock
 	watched *watched
 	home    string
@@ -34,6 +35,9 @@ type Store struct {
 	values   map[string]string
 	outbox   *outbox
 	flow     flow
+
+	letterAt     time.Time     // of the newest letter
+	letterOffset time.Duration // of its FirstAt
 
 	contracts map[string]store.Contract
 	trail     []entry // oldest first
@@ -50,6 +54,14 @@ type Store struct {
 	sagaRules map[sagaVersion][]byte
 	sagasDue  *bell.Bell
 }
+
+// Released programs add roles to a Store by embedding an interface beside it, or one level deeper. A method of the same name and
+// depth would hide both. So the methods of yielding lie two levels down, where those of such a program win.
+type (
+	nested   struct{ yielding }
+	yielding struct{ *self }
+	self     = Store
+)
 
 var (
 	_ store.Inbox       = (*Store)(nil)
@@ -69,13 +81,13 @@ var (
 )
 
 // Prepare does nothing: the store needs no tables.
-func (*Store) Prepare(context.Context) error { return nil }
+func (yielding) Prepare(context.Context) error { return nil }
 
 // Check returns nil: the store is ready for every use; see [store.Checking].
-func (*Store) Check(context.Context, store.Use) error { return nil }
+func (yielding) Check(context.Context, store.Use) error { return nil }
 
 // Ungranted returns nothing: the store has no privileges; see [store.Checking].
-func (*Store) Ungranted(context.Context) ([]store.Ungranted, error) { return nil, nil }
+func (yielding) Ungranted(context.Context) ([]store.Ungranted, error) { return nil, nil }
 
 // MaxUnits returns 0: any number of units can be open; see [store.Limited].
 func (*Store) MaxUnits() int { return 0 }
@@ -103,7 +115,7 @@ type failures struct {
 // New returns an empty store.
 func New() *Store {
 	clock, watches := new(clock), make(watches)
-	return &Store{
+	s := &Store{
 		clock:    clock,
 		watched:  newWatched(),
 		claims:   make(map[dedup.ClaimID]*claim),
@@ -127,6 +139,8 @@ func New() *Store {
 		sagaRules: make(map[sagaVersion][]byte),
 		sagasDue:  bell.New(),
 	}
+	s.self = s
+	return s
 }
 
 // Value returns the committed value of key; see [Tx.Put].

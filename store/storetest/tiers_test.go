@@ -33,7 +33,7 @@ func only(has roles) (b Backend) {
 	}
 	switch {
 	case has&(withBatches|withDistrusting|withAppender|withForgetting|withDeferring|withVersioned|withMarking|withDrops|withContracts|withStaleness|withRetiring|withLifecycle|
-		withDeferralOperator|withReportFinder|withJobRetiring|withParkedCounter|withSagaTimers|withLimited) != 0:
+		withDeferralOperator|withReportFinder|withJobRetiring|withParkedCounter|withSagaTimers|withLimited|withDeferralReader|withErasing|withAuditing|withIdling) != 0:
 		b.Inbox = st
 	case has&withUnits != 0:
 		b.Inbox = struct{ store.Inbox }{st}
@@ -80,8 +80,7 @@ func addWrites(b *Backend, st *memory.Store) {
 }
 
 // notInMemory are the roles whose facts run only on the stores with a server.
-const notInMemory = withDeferralReader | withErasing | withExcluding | withAuditing | withIdling | withListening | withBounded | withAdvising |
-	withFinishing | withWatchful
+const notInMemory = withExcluding | withListening | withBounded | withAdvising | withFinishing | withWatchful
 
 // A fact that used a role without naming it would crash the run of a backend that lacks the role.
 func TestFacts_UseOnlyTheRolesThatTheyName(t *testing.T) {
