@@ -38,8 +38,8 @@ type Lifecycle interface {
 	SaveAudited(ctx context.Context, contract Contract, entry TrailEntry) error
 
 	// PeekClaim reads the claim of any consumer, for the handler whose transaction ctx carries. It takes and registers nothing, and waits
-	// for no connection. held is nil unless the claim has committed. forgotten is then as from [Forgetting], and was read after the
-	// claim. Errors: [ErrNoTx].
+	// for no connection. If no claim has committed, held is in flight while a deferred message waits for that claim, and otherwise nil.
+	// With nil, forgotten is as from [Forgetting], and was read after the claim. Errors: [ErrNoTx].
 	PeekClaim(ctx context.Context, claim Claim) (held *Held, forgotten time.Time, err error)
 }
 

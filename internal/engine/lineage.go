@@ -68,7 +68,7 @@ func (c *Transactional) wasSent(ctx context.Context, of *rebuild.Lineage, d *del
 	if !of.Until.IsZero() && stamp.After(of.Until.Add(ClockSkew)) {
 		return false, nil
 	}
-	old, failed := stamp.Before(of.Before), false
+	old, unfinished := stamp.Before(of.Before), false
 	for _, name := range of.Earlier {
 		claim.Consumer.Name = name
 		claim.ID, _ = dedup.NewClaimID(name, d.key) // both have made claims before
@@ -77,9 +77,10 @@ func (c *Transactional) wasSent(ctx context.Context, of *rebuild.Lineage, d *del
 			return true, err
 		}
 		skew := min(ClockSkew, cmp.Or(of.Retention, c.config.Retention)/2)
-		old, failed = old || !forgotten.IsZero() && stamp.Before(forgotten.Add(skew)), failed || held != nil
+		old = old || !forgotten.IsZero() && stamp.Before(forgotten.Add(skew))
+		unfinished = unfinished || held != nil // a dead letter, or a deferred message
 	}
-	if old && !failed && !stamp.IsZero() {
+	if old && !unfinished && !stamp.IsZero() {
 		return true, nil
 	}
 	name := digest("oncebox lineage 1", of.Root)

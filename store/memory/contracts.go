@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/internal/rules"
 )
@@ -77,6 +78,8 @@ func (s *Store) PeekClaim(ctx context.Context, asked store.Claim) (held *store.H
 	s.mu.Lock()
 	if found := s.claims[asked.ID]; found != nil && found.record.Status.Terminal() {
 		held = &store.Held{Record: found.record, Now: s.clock.now()}
+	} else if s.isDeferred(asked.ID) {
+		held = &store.Held{Record: dedup.InFlight(), Now: s.clock.now()}
 	}
 	s.mu.Unlock()
 	forgotten, err = s.Forgotten(ctx, asked.Consumer)

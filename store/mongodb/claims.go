@@ -308,6 +308,13 @@ func (s *Store) PeekClaim(ctx context.Context, claim store.Claim) (held *store.H
 		if found != nil {
 			held = found.held(s.clock.Now())
 		}
+		if found != nil || err != nil {
+			return err
+		}
+		waiting, err := countUpTo(ctx, s.c.deferred, m{"claim": id(claim.ID)}, 1)
+		if waiting > 0 {
+			held = s.inFlight()
+		}
 		return err
 	})
 	if held == nil && err == nil {

@@ -108,10 +108,20 @@ func (s *SQLStore) PeekClaim(ctx context.Context, claim store.Claim) (held *stor
 	return held, forgotten, err
 }
 
+const isDeferred = `
+SELECT (SELECT n FROM oncebox.inbox_deferred` + db.ByIndex + ` WHERE claim_id = ANY (ARRAY[$1::uuid]) ORDER BY claim_id LIMIT 1) IS NOT NULL`
+
 func (l *ledger) peekClaim(ctx context.Context, on db.Session, claim store.Claim) (*store.Held, time.Time, error) {
 	held, err := l.readHeldClaim(ctx, on, claim)
 	if err != nil || held.Record.Status.Terminal() {
 		return held, time.Time{}, db.Unavailable("read claim", err)
+	}
+	var waits bool
+	if err := on.Row(ctx, l.sql.isDeferred, []any{db.UUIDOf(claim.ID)}, &waits); err != nil {
+		return nil, time.Time{}, db.Unavailable("look for deferred message", err)
+	}
+	if waits {
+		return inFlight(), time.Time{}, nil
 	}
 	until, err := l.forgotten(ctx, on, claim.Consumer)
 	return nil, until.forgotten, err

@@ -87,7 +87,7 @@ func (l *ledger) open(config Config, from db.Source, carried func(context.Contex
 // statements are the SQL texts of a message's transaction with the schema put in, once, when a store is opened. Each
 // text is a constant above the method that runs it; "oncebox." in it stands for the schema.
 type statements struct {
-	now, forgotten                           string
+	now, forgotten, isDeferred               string
 	claimNow, claimBare, claimAfterLock      insertion
 	claimMany, giveBack                      string
 	held                                     heldStatements
@@ -121,6 +121,7 @@ func newStatements(in func(string) string) statements {
 	ready := statements{
 		now:            in(readClock),
 		forgotten:      in(readForgotten),
+		isDeferred:     in(isDeferred),
 		claimNow:       newInsertion(in(claimNow), 5),
 		claimBare:      newInsertion(in(claimBare), 3),
 		claimAfterLock: newInsertion(in(claimAfterLock), 4),

@@ -67,6 +67,15 @@ func pausingAndRebuilding() []fact {
 			require.Empty(t, b.reader().read())
 		}},
 		{"a peek finds another consumer's claim by name, also a timed or a failed one", withLifecycle | withUnits, peeksAtOthers},
+		{"a peek tells a deferred message from a swept claim", withLifecycle | withUnits | withDeferring, func(t *testing.T, b bench) {
+			b.putAside("1", "a", 0)
+			held, _ := b.peek(claimOf(t, "1"))
+			require.NotNil(t, held)
+			require.False(t, held.Record.Status.Terminal())
+			b.finishDue(b.takeDue("1")[0])
+			held, _ = b.peek(claimOf(t, "1"))
+			require.Nil(t, held)
+		}},
 		{"a consumer that is spared keeps its timed claims", withLifecycle | withUnits | withSweeping, func(t *testing.T, b bench) {
 			claim := claimFor(t, billing, dedup.Key{Scope: dedup.Global, ID: "1", At: b.now()})
 			b.finish(claim, "1")

@@ -172,6 +172,24 @@ func TestRebuild_SendsNothingAgainWhoseClaimWasSwept(t *testing.T) {
 	b.hasSentOnce(r)
 }
 
+func TestRebuild_SendsWhatTheOriginalHasDeferredForLongerThanItsRetention(t *testing.T) {
+	b, r := setup(t, onPostgres), role{Name: billing, publishes: true}
+	waiting := r
+	waiting.before = func(context.Context, Entry) error { return dedup.RetryAfter(errors.New("not yet"), time.Hour) }
+	waiting.edit = func(c *oncebox.Settings) { c.MaxAttempts = 2 }
+	b.longAgo(func() {
+		b.history(r, 5).stop()
+		p := b.start(waiting)
+		b.send(3)
+		b.until("all are deferred", func() bool { return b.count(`SELECT count(*) FROM oncebox.inbox_deferred`) == 3 })
+		p.stop()
+	})
+	require.Zero(t, b.sweep(billing))
+	b.start(rebuildOf(r))
+	b.handlesFrom(rebuilt, 1)
+	b.hasSentOnce(r)
+}
+
 func TestRebuild_SendsTheBacklogOfAnOriginalThatWasStillInItsHistory(t *testing.T) {
 	b, r := setup(t, onPostgres), role{Name: billing, publishes: true}
 	b.exec(`ALTER TABLE public.watermill_` + b.topic() + ` ALTER created_at SET DEFAULT now() - interval '1 day'`)
