@@ -54,7 +54,7 @@ var layers = []*layer{
 	core,
 	{
 		name: "postgres", servers: "postgres nats", programs: []programs.Program{programs.PgBouncer, programs.Git},
-		packages: `store/postgres shards test/random/differential test/random/rig test/random/histories/... test/random/calls test/random/sagas
+		packages: `store/postgres shards test/random/differential test/random/rig/... test/random/histories/... test/random/calls test/random/sagas
 			test/random/restores test/random/world/... test/libraries/avro
 			test/service/handlers test/libraries/databases/... test/libraries/appending test/faults/failover test/measure/growth`,
 		subjects: "store/postgres/... migrations " + ofEveryStore,
