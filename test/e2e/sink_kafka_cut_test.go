@@ -89,3 +89,36 @@ func TestKafkaExactlyOnce_AnswerToACommitIsLost(t *testing.T) {
 		}
 	}
 }
+
+// canceling ends a context just before the client would buffer a record.
+type canceling struct {
+	cancel atomic.Pointer[context.CancelFunc]
+}
+
+func (c *canceling) OnProduceRecordBuffered(*kgo.Record) {
+	if cancel := c.cancel.Load(); cancel != nil {
+		(*cancel)()
+	}
+}
+
+func TestKafkaSinks_AwaitTheAnswersForRecordsThatWereNeverBuffered(t *testing.T) {
+	t.Parallel()
+	k, hook := makeKafkaTopic(t, 1, nil), new(canceling)
+	hooked := func(c *sink.Config) { c.Options = append(c.Options, kgo.WithHooks(hook)) }
+	exactly, config := k.owner(1, hooked), k.config()
+	hooked(&config)
+	atLeast, err := sink.New(config)
+	require.NoError(t, err)
+	t.Cleanup(atLeast.Close)
+	for range 20 {
+		for _, to := range []outbox.Sink{exactly, atLeast} {
+			ctx, cancel := context.WithCancel(t.Context())
+			hook.cancel.Store(&cancel)
+			results := to.Publish(ctx, outbox.Page{Origin: k.origin, Bucket: 3, Epoch: 1, Messages: k.numbered(1, 1)})
+			require.ErrorIs(t, results[0], outbox.ErrOutage)
+		}
+	}
+	hook.cancel.Store(nil)
+	exactly.published(0, 1, 2)
+	require.Equal(t, numbersOf(1, 2), k.committed())
+}

@@ -185,13 +185,16 @@ func (b *bucket) run(ctx context.Context, records []kgo.Record) ([]error, error)
 	}
 	b.dirty = true
 	answers := make([]error, len(records)) // the client may write to it when this has returned
-	for i := range records {
-		b.client.Produce(sending, &records[i], func(_ *kgo.Record, err error) { answers[i] = err })
+	answered := produce(sending, b.client, records, func(i int, err error) { answers[i] = err })
+	flushed := b.client.Flush(sending) == nil
+	if flushed {
+		answered.Wait()
 	}
-	if b.client.Flush(sending) != nil || errors.Join(answers...) != nil {
+	if !flushed || errors.Join(answers...) != nil {
 		if err := b.abort(); err != nil {
 			return nil, err
 		}
+		answered.Wait()
 		if ctx.Err() != nil || errors.Join(answers...) == nil { // nil: the answers came after the timeout
 			return nil, gone(sending)
 		}

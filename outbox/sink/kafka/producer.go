@@ -117,17 +117,30 @@ func (p *producer) send(ctx context.Context, messages []store.Outgoing, places [
 	ctx, cancel := context.WithTimeout(ctx, p.config.PublishTimeout)
 	defer cancel()
 	records := p.config.records(chosen)
-	for i, at := range places {
-		p.client.Produce(ctx, &records[i], func(one *kgo.Record, err error) { results[at] = classify(err, one.Topic) })
-	}
-	// Flush returns when all records are answered, at the latest at ctx's deadline. Until then one may be in flight.
+	answered := produce(ctx, p.client, records, func(i int, err error) { results[places[i]] = classify(err, records[i].Topic) })
+	// Flush returns at the latest at ctx's deadline. Until then a record may be in flight.
 	_ = p.client.Flush(context.WithoutCancel(ctx))
+	answered.Wait()
 	for _, at := range places {
 		topic := messages[at].Topic
 		if took := results[at] == nil; took != p.taken[topic] {
 			p.taken[topic] = took
 		}
 	}
+}
+
+// produce gives records to the client, which calls answer for each. Wait for the result before you read the answers: Flush does not wait
+// for a record that was never buffered, as happens if ctx has ended (franz-go, promiseRecordBeforeBuf).
+func produce(ctx context.Context, client *kgo.Client, records []kgo.Record, answer func(i int, err error)) *sync.WaitGroup {
+	answered := new(sync.WaitGroup)
+	answered.Add(len(records))
+	for i := range records {
+		client.Produce(ctx, &records[i], func(_ *kgo.Record, err error) {
+			defer answered.Done()
+			answer(i, err)
+		})
+	}
+	return answered
 }
 
 // askAgain resends, each in its own batch, the messages that may have been refused because of another, and
