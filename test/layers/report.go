@@ -93,11 +93,12 @@ func (r *report) endTest(e event, name string, output *strings.Builder) {
 	if !strings.Contains(e.Test, "/") {
 		r.ended[name] = true
 	}
+	// go test files the report of a race under the test that has printed last, which may be one that passes.
+	if output != nil && (e.Action != "pass" || strings.Contains(output.String(), "WARNING: DATA RACE")) {
+		r.say(output.String())
+	}
 	if e.Action == "pass" {
 		return
-	}
-	if output != nil {
-		r.say(output.String())
 	}
 	if e.Action == "skip" {
 		name += " skips itself"

@@ -13,13 +13,14 @@ import (
 func TestReport_FailsForAllThatIsNoPass(t *testing.T) {
 	t.Parallel()
 	for fact, c := range map[string]struct{ body, verdict, printed string }{
-		"a pass":              {`t.Log("quiet")`, "", "ok "},
-		"a failure":           {`t.Run("sub", func(t *testing.T) { t.Fatal("the reason") })`, "  . TestIt/sub", "the reason"},
-		"a skip":              {`t.Skip()`, "  . TestIt skips itself", "SKIP"},
-		"a panic":             {`go panic("the reason"); select {}`, "  .", "the reason"},
-		"a secret":            {`t.Log("canary" + "ABCDEFGHIJKLMNOPQRSTUVWXYZ")`, "  . TestIt prints a secret of the tests", "ok "},
-		"what doesn't build":  {`wrong`, "  .", "undefined: wrong"},
-		"a test that is gone": {`}; func TestMain(*testing.M) {`, "  . TestIt has not run", ""},
+		"a pass":               {`t.Log("quiet")`, "", "ok "},
+		"a failure":            {`t.Run("sub", func(t *testing.T) { t.Fatal("the reason") })`, "  . TestIt/sub", "the reason"},
+		"the report of a race": {`println("WARNING: DATA RACE")`, "", "DATA RACE"},
+		"a skip":               {`t.Skip()`, "  . TestIt skips itself", "SKIP"},
+		"a panic":              {`go panic("the reason"); select {}`, "  .", "the reason"},
+		"a secret":             {`t.Log("canary" + "ABCDEFGHIJKLMNOPQRSTUVWXYZ")`, "  . TestIt prints a secret of the tests", "ok "},
+		"what doesn't build":   {`wrong`, "  .", "undefined: wrong"},
+		"a test that is gone":  {`}; func TestMain(*testing.M) {`, "  . TestIt has not run", ""},
 	} {
 		t.Run(fact, func(t *testing.T) {
 			t.Parallel()
