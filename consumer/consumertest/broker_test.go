@@ -29,7 +29,7 @@ func TestBroker_RunsAServiceInSimulatedTime(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		broker := new(consumertest.Broker)
-		s := oncebox.New(oncebox.On(memory.New()), oncebox.Config{Broker: broker, NoSignals: true})
+		s := oncebox.New(oncebox.On(memory.Backend{Store: memory.New()}), oncebox.Config{Broker: broker, NoSignals: true})
 		oncebox.Handle(s, "reminding", "carts", remindInAnHour)
 		stopped := make(chan error)
 		go func() { stopped <- s.Run(t.Context()) }()
@@ -51,7 +51,7 @@ func TestBroker_DeliversBatchesFromAStartPointAndAcrossDeployments(t *testing.T)
 		synctest.Test(t, func(t *testing.T) {
 			broker, st, began := new(consumertest.Broker), memory.New(), time.Now()
 			for deployment := range 3 {
-				s := oncebox.New(oncebox.On(st), oncebox.Config{Broker: broker, NoSignals: true, Logger: slog.New(slog.DiscardHandler)})
+				s := oncebox.New(oncebox.On(memory.Backend{Store: st}), oncebox.Config{Broker: broker, NoSignals: true, Logger: slog.New(slog.DiscardHandler)})
 				oncebox.HandleAll(s, "counting", "carts", func(_ context.Context, tx *memory.Tx, carts []cartLeft) (err error) {
 					if carts[0].ID == "1-0" && time.Since(began) < time.Minute+2*time.Second {
 						return errors.New("not yet")

@@ -1,7 +1,7 @@
 // Package memory keeps claims, records, sagas and an outbox in memory, for tests and examples. It implements the
 // contract of package store, except that its data is private to the process and lost when that exits.
 //
-// A whole service runs on it with oncebox.On(memory.New()), also in a bubble of package testing/synctest. Create the store in
+// A whole service runs on it as a [Backend], also in a bubble of package testing/synctest. Create the store in
 // that bubble.
 package memory
 
@@ -77,17 +77,20 @@ var (
 	_ store.Watched       = (*Store)(nil)
 	_ store.Sweeping      = (*Store)(nil)
 	_ store.Limited       = (*Store)(nil)
-	_ store.Checking      = (*Store)(nil)
+	_ store.Checking      = Backend{}
 )
 
+// Backend is a Store as the database of a service; pass it to oncebox.On.
+type Backend struct{ *Store }
+
 // Prepare does nothing: the store needs no tables.
-func (yielding) Prepare(context.Context) error { return nil }
+func (Backend) Prepare(context.Context) error { return nil }
 
 // Check returns nil: the store is ready for every use; see [store.Checking].
-func (yielding) Check(context.Context, store.Use) error { return nil }
+func (Backend) Check(context.Context, store.Use) error { return nil }
 
 // Ungranted returns nothing: the store has no privileges; see [store.Checking].
-func (yielding) Ungranted(context.Context) ([]store.Ungranted, error) { return nil, nil }
+func (Backend) Ungranted(context.Context) ([]store.Ungranted, error) { return nil, nil }
 
 // MaxUnits returns 0: any number of units can be open; see [store.Limited].
 func (*Store) MaxUnits() int { return 0 }

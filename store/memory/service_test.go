@@ -62,7 +62,7 @@ func TestClone_IsNoticedByAService(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		serve := func(st *memory.Store) string {
 			var log strings.Builder
-			s := oncebox.New(oncebox.On(st), oncebox.Config{
+			s := oncebox.New(oncebox.On(memory.Backend{Store: st}), oncebox.Config{
 				Broker: new(consumertest.Broker), NoSignals: true, NoMetrics: true, Logger: slog.New(slog.NewTextHandler(&log, nil)),
 			})
 			oncebox.Handle(s, "billing", "orders", func(context.Context, *memory.Tx, Order) error { return nil })

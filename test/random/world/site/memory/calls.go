@@ -45,7 +45,7 @@ func (c *client) Cancel(ctx context.Context, which store.Delayed) (int, error) {
 }
 
 func (c *client) Check(ctx context.Context, use store.Use) error {
-	return c.call(ctx, func() error { return c.store.Check(ctx, use) })
+	return c.call(ctx, func() error { return memory.Backend{Store: c.store}.Check(ctx, use) })
 }
 
 func (c *client) ClaimAlso(ctx context.Context, asked store.Claim) (*store.Held, error) {
@@ -273,7 +273,7 @@ func (c *client) PostponeSaga(ctx context.Context, taken store.TakenSaga, after 
 }
 
 func (c *client) Prepare(ctx context.Context) error {
-	return c.call(ctx, func() error { return c.store.Prepare(ctx) })
+	return c.call(ctx, func() error { return memory.Backend{Store: c.store}.Prepare(ctx) })
 }
 
 func (c *client) Quarantine(ctx context.Context, letter store.DeadLetter) error {
@@ -445,7 +445,7 @@ func (c *client) Trail(ctx context.Context, which store.TrailQuery, limit int) (
 func (c *client) TxFrom(ctx context.Context) (*memory.Tx, error) { return c.store.TxFrom(ctx) }
 
 func (c *client) Ungranted(ctx context.Context) ([]store.Ungranted, error) {
-	return ask(ctx, c.call, func() ([]store.Ungranted, error) { return c.store.Ungranted(ctx) })
+	return ask(ctx, c.call, func() ([]store.Ungranted, error) { return memory.Backend{Store: c.store}.Ungranted(ctx) })
 }
 
 func (c *client) Unresolved(ctx context.Context, consumer string, grace time.Duration, skip, limit int) ([]store.Unresolved, error) {
