@@ -124,6 +124,7 @@ var borrowed = map[string]string{
 	"test/e2e":                 `TestOnce_(Producer|Replayed|Failing|MessageWithout|Redelivered|Connection|Fifty|Duplicator|Shutdown) TestOutbox_ TestLeased_ TestLanes_EachKey`,
 	"test/faults/crash":        "TestCrash_(EachOrder|WhatIsLeft|Failures) TestPay_KilledAnywhere",
 	"test/random/differential": "TestDifferential_NoOptionChangesTheBooksWithoutAPooler",
+	"test/random/world":        "TestWorld_",
 }
 
 // ofTheService are the packages that only a running service shows.

@@ -33,6 +33,8 @@ type Site interface {
 	Send(topic string, message Message)
 	// Stored returns all that a topic has ever stored, deleted messages too, in their order.
 	Stored(topic string) []Message
+	// IsRead reports whether a group is known to have acked all that its topic holds.
+	IsRead(group, topic string) bool
 	// Rewind makes a group that nobody reads go on at a time. The zero time deletes the group. An unknown group stays unknown.
 	Rewind(group, topic string, to time.Time)
 

@@ -63,7 +63,7 @@ func methodsOf(value any, except ...string) (names []string) {
 
 func TestClient_HasTheMethodsOfTheStore(t *testing.T) {
 	t.Parallel()
-	require.Equal(t, methodsOf(memory.New(), "Advance", "Clone", "Keys", "Value"), methodsOf(new(client)))
+	require.Equal(t, methodsOf(memory.Backend{}, "Advance", "Clone", "Keys", "Value"), methodsOf(new(client)))
 	one, _, err := memory.New().Begin(t.Context(), claim)
 	require.NoError(t, err)
 	require.Equal(t, methodsOf(one), methodsOf(unit{}))

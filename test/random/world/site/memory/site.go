@@ -116,6 +116,11 @@ func (s *simulation) Stored(topic string) (all []site.Message) {
 	return all
 }
 
+func (s *simulation) IsRead(group, topic string) bool {
+	unread, err := s.log.Client().Unread(context.Background(), group, topic)
+	return err == nil && unread == 0
+}
+
 func (s *simulation) Rewind(group, topic string, to time.Time) { s.log.Rewind(group, topic, to) }
 func (s *simulation) BrokerAway(away bool)                     { s.log.SetAway(away) }
 func (*simulation) Sleep(length time.Duration)                 { time.Sleep(length) }

@@ -123,6 +123,11 @@ func (s *streams) Stored(topic string) []site.Message {
 	return slices.Clone(s.stored[topic])
 }
 
+func (s *streams) IsRead(group, topic string) bool {
+	durable, err := s.stream(topic).Consumer(context.Background(), group)
+	return err == nil && durable.CachedInfo().NumPending == 0 && durable.CachedInfo().NumAckPending == 0
+}
+
 func (s *streams) Rewind(group, topic string, to time.Time) {
 	ctx, stream := context.Background(), s.stream(topic)
 	durable, err := stream.Consumer(ctx, group)

@@ -1,0 +1,133 @@
+package world
+
+import (
+	"slices"
+	"time"
+
+	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/repair/census"
+)
+
+// program is what deployments change. Each process has a copy.
+type program struct {
+	// options are the words of each database's last deployment.
+	options [3]words
+
+	mailer, credits, rekeyed bool
+	// The steps of a rebuild: billing-2 is added, billing is removed, and billing is retired.
+	rebuilt, replaced, retired bool
+	// keysMayChange lasts until the deployments with the former keys count as ended.
+	keysMayChange bool
+}
+
+func (p program) configure(c *oncebox.Settings, r reader, database int) {
+	options := p.options[database]
+	if options.Has("lanes") {
+		c.Concurrency = 4
+	}
+	if options.Has("hold") {
+		c.Defer.OnDead = consumer.HoldKey
+	}
+	if r.topic == topicOrders || r.topic == topicInvoices {
+		c.NoDefer = options.Has("no-defer")
+	}
+	if r.topic != topicOrders {
+		return
+	}
+	if options.Has("batch") {
+		c.Batch = 10
+	}
+	c.StartNow, c.KeysMayChange = r.name == "mailer", p.keysMayChange
+	if r.name == "billing-2" && !p.retired {
+		c.Rebuilds, c.StartAt = "billing", time.Unix(0, 0) // all that is left
+	}
+}
+
+// deploy restarts a service with the options that the step names.
+func (w *world) deploy(s step) {
+	db := w.homes[s.Name]
+	if !w.isUp(db) {
+		return
+	}
+	w.program.options[db.number] = s.Words
+	if db == w.homes["shop"] && !s.Has("hold") {
+		w.ledger.endHolding()
+	}
+	w.restart(db, s.Has("roll"))
+}
+
+// holdsKeys reports whether every process of the shop has HoldKey.
+func (w *world) holdsKeys() bool {
+	shop := w.homes["shop"]
+	lacks := func(p *process) bool { return !p.program.options[shop.number].Has("hold") }
+	return w.program.options[shop.number].Has("hold") && !slices.ContainsFunc(shop.processes, lacks)
+}
+
+// change deploys a change to the shop, if that is up and the flag is not set yet.
+func (w *world) change(flag *bool) (changed bool) {
+	if *flag || !w.isUp(w.homes["shop"]) {
+		return false
+	}
+	*flag = true
+	w.restart(w.homes["shop"], false)
+	return true
+}
+
+// addMailer adds a consumer that starts now.
+func (w *world) addMailer(step) {
+	if w.change(&w.program.mailer) {
+		w.ledger.from["mailer"] = len(w.ledger.copies)
+	}
+}
+
+func (w *world) rebuild(step) {
+	if w.change(&w.program.rebuilt) {
+		w.ledger.beginRebuild(w.isDeleted)
+	}
+}
+
+// replace removes the consumer that has been rebuilt.
+func (w *world) replace(step) {
+	if w.program.rebuilt {
+		w.change(&w.program.replaced)
+	}
+}
+
+// retire retires the consumer that has been replaced, with all that it has left, and ends the rebuild.
+func (w *world) retire(step) {
+	shop := w.homes["shop"]
+	if !w.program.replaced || w.program.retired || !w.isUp(shop) || !shop.restoredFrom.IsZero() {
+		return
+	}
+	w.skip(census.QuietAfter + time.Minute)
+	o := w.operatorAt(shop, nil)
+	o.do(repair.RetireConsumer{Name: "billing", Drop: true})
+	w.ledger.notePause("billing", false)
+	w.change(&w.program.retired)
+}
+
+// rekey changes the keys of orders. The operator first makes sure that no earlier message waits.
+func (w *world) rekey(step) {
+	shop := w.homes["shop"]
+	if w.program.rekeyed || !w.isAllUp() || w.ledger.hasPause() || w.ledger.hasCause() {
+		return
+	}
+	w.pass(rest)
+	if len(w.judge()) > 0 {
+		return
+	}
+	w.ledger.endResending()
+	w.program.keysMayChange = true
+	w.program.rekeyed = true
+	w.restart(shop, false)
+}
+
+// fix ends the causes for which messages have failed so far, and those of the pauses. Credits get their handler.
+func (w *world) fix(step) {
+	if slices.ContainsFunc(w.ledger.intents, func(one *intent) bool { return one.Has("credit") }) {
+		w.change(&w.program.credits)
+	}
+	w.ledger.fix()
+}

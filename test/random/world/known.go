@@ -1,0 +1,144 @@
+package world
+
+import (
+	"slices"
+	"strings"
+)
+
+// knownFailure is a kind of fault that is not mended yet. Who mends it removes it from the list, since a test plays its story.
+type knownFailure struct {
+	// what says what goes wrong.
+	what string
+	// texts are the beginnings of the texts of its faults.
+	texts []string
+	// needs are the words that a story must have. Alternatives are separated by "|".
+	needs string
+	// story shows it.
+	story string
+}
+
+var knownFailures = []knownFailure{
+	// No consumer knows where it stands.
+	{
+		what:  "the broker deletes unread messages, and nobody is told",
+		texts: []string{"the broker has deleted"},
+		story: "stop shop; send o1; sleep 240h",
+	}, {
+		what:  "a rebuild publishes the event of a letter that was dropped",
+		texts: []string{"the event of a dropped letter"},
+		needs: "drop rebuild",
+		story: "send o1 broken; drop billing; rebuild billing",
+	}, {
+		what:  "a rebuild does not publish for an old message that the earlier consumer has never handled",
+		texts: []string{"the event of a handled message"},
+		needs: "rebuild replace 120h|240h|960h",
+		story: "rebuild billing; send o1 credit; sleep 240h; replace billing",
+	}, {
+		what:  "a rebuild publishes again what was handled before a change of keys",
+		texts: []string{"an event is published under two keys"},
+		needs: "rekey rebuild",
+		story: "open mall message-ids; send o1; sleep 40m; rekey billing; rebuild billing",
+	}, {
+		what:  "a copy that can't be read keeps no claim alive, so its redrive repeats the effect",
+		texts: []string{"a line of billing is booked twice", "a line of mailer is booked twice"},
+		needs: "resend unreadable 120h",
+		story: "open mall forever; send o1; sleep 120h; resend o1 unreadable; sleep 120h",
+	},
+
+	// A saga decides alone.
+	{
+		what:  "a pause turns a saga back",
+		texts: []string{"a saga turns back after a pause"},
+		story: "pause till; checkout c1; wait 20m",
+	}, {
+		what:  "a timeout fires while the answer or event lies in the topic",
+		texts: []string{"a saga turns back after an outage of its own"},
+		story: "checkout c1 transfer; checkout c2 transfer; checkout c3 transfer; stop shop; pay c1; pay c2; pay c3; sleep 40m",
+	}, {
+		what:  "one payment passes two steps that await its type",
+		texts: []string{"a purchase is confirmed with too few", "a line of payment is booked twice"},
+		needs: "layaway",
+		story: "checkout c1 layaway; pay c1",
+	}, {
+		what:  "a refused command takes effect when its receiver is restored, and is never undone",
+		texts: []string{"a step of a rejected purchase is not undone"},
+		needs: "restore no-stock|declined depot-apart|payments-apart",
+		story: "open mall depot-apart; backup depot; checkout c1 no-stock; fix all; restore depot",
+	}, {
+		what:  "the letter of a late event asks for a refund by hand, while the saga's own is still to come",
+		texts: []string{"the bank makes a refund twice"},
+		needs: "transfer pay",
+		story: "lose bank; checkout c1 transfer; away bank; wait 20m; pay c1; attend all",
+	},
+
+	// A repair leaves work undone, or a restore does harm.
+	{
+		what:  "reconcile completes a payment, and then nothing lists it as not booked",
+		texts: []string{"a payment is not booked"},
+		needs: "reconcile unread",
+		story: "lose bank; checkout c1; reconcile payments unread",
+	}, {
+		what:  "a restore forgets a start point",
+		texts: []string{"a line of mailer is missing", "a message from before the start point"},
+		needs: "add restore",
+		story: "backup shop; add mailer; send o1; restore shop",
+	}, {
+		what:  "an event with a key of its own making takes effect again after a restore",
+		texts: []string{"an event is published under two keys"},
+		needs: "fresh-keys restore",
+		story: "open mall fresh-keys; pause billing; backup shop; resume all; send o1; wait 1m; restore shop; request r1; wait 20m",
+	}, {
+		what:  "an event gets another ID if a replay changes which of a consumer and its rebuild is first",
+		texts: []string{"an event is published under two keys"},
+		needs: "message-ids rebuild restore",
+		story: "open mall message-ids; rebuild billing; pause billing; backup shop; resume all; pause billing-2; send o1; wait 1m; resume all; restore shop; wait 1m",
+	}, {
+		what:  "a restore loses a pause",
+		texts: []string{"a handler starts in a pause"},
+		needs: "pause restore",
+		story: "send o1 broken; backup shop; pause billing; restore shop",
+	}, {
+		what:  "saga retry --restored sends a command again that still waits in another database",
+		texts: []string{"a line of reserve is booked twice", "the bank makes a charge twice"},
+		needs: "checkout restore depot-apart|payments-apart",
+		story: "open mall depot-apart; backup shop; checkout c1 failing; restore shop; sleep 25h",
+	}, {
+		what:  "a replay repeats what was handled before a change of keys",
+		texts: []string{"a line of billing is booked twice", "a line of billing-2 is booked twice", "a line of mailer is booked twice"},
+		needs: "rekey restore",
+		story: "open mall forever; send o1; rekey billing; sleep 40m; backup shop; restore shop oldest",
+	}, {
+		what:  "a rewind to the time of the backup skips the backlog that a consumer had then",
+		texts: []string{"a restore skips"},
+		story: "pause billing; send o1; sleep 40m; backup shop; restore shop",
+	},
+
+	// Others.
+	{
+		what:  "a command that is too old to run is forecast to run",
+		texts: []string{"advice does not end dead_letters"},
+		needs: "checkout 960h",
+		story: "checkout c1 failing; backup shop; restore shop; sleep 960h",
+	}, {
+		what:  "a new consumer is taken for the renamed one that a rebuild has replaced",
+		texts: []string{"a new consumer is refused as a rename"},
+		needs: "replace add",
+		story: "send o1; rebuild billing; replace billing; add mailer",
+	},
+}
+
+func (k knownFailure) explains(s story, found fault) bool {
+	for need := range strings.FieldsSeq(k.needs) {
+		if !slices.ContainsFunc(strings.Split(need, "|"), func(word string) bool { return mentions(s, word) }) {
+			return false
+		}
+	}
+	return slices.ContainsFunc(k.texts, func(text string) bool { return strings.HasPrefix(found.text, text) })
+}
+
+// knownIn returns the index of the first known failure that explains one of a story's faults, or -1.
+func knownIn(s story, faults []fault) int {
+	return slices.IndexFunc(knownFailures, func(k knownFailure) bool {
+		return slices.ContainsFunc(faults, func(found fault) bool { return k.explains(s, found) })
+	})
+}

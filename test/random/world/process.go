@@ -1,0 +1,144 @@
+package world
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/internal/bell"
+	"github.com/oncebox/oncebox/store/memory"
+	"github.com/oncebox/oncebox/test/random/world/site"
+)
+
+// process runs all parts of the program that are at home in one database.
+type process struct {
+	link    site.Link
+	program program
+	// doors has the endpoint and the webhook, by the verbs that call them.
+	doors          map[string]http.Handler
+	cancel         context.CancelFunc
+	started, ended chan struct{}
+	err            error // set before ended is closed
+}
+
+func (p *process) isDead() bool { return bell.Closed(p.link.Killed()) || bell.Closed(p.ended) }
+
+// running returns the newest process if that has started and lives, or nil.
+func (db *database) running() *process {
+	if len(db.processes) == 0 {
+		return nil
+	}
+	newest := db.processes[len(db.processes)-1]
+	if newest.isDead() || !bell.Closed(newest.started) {
+		return nil
+	}
+	return newest
+}
+
+// supervise starts a process for each database that lacks one, and is not stopped. Like a crash loop, it waits for servers that are away.
+func (w *world) supervise() {
+	for _, db := range w.databases {
+		if db.running() == nil && w.isUp(db) && len(w.faults) == 0 {
+			w.launch(db)
+		}
+	}
+}
+
+// launch returns once a new process has started, or has been refused.
+func (w *world) launch(db *database) {
+	ctx, cancel := context.WithCancel(context.Background())
+	p := &process{link: w.site.Link(db.number), program: w.program, cancel: cancel, started: make(chan struct{}), ended: make(chan struct{})}
+	db.processes = append(db.processes, p)
+	var run func(context.Context) error
+	switch on := p.link.Database().(type) {
+	case oncebox.Database[*memory.Tx]:
+		run = newService(w, db, p, on).Run
+	case oncebox.Database[pgx.Tx]:
+		run = newService(w, db, p, on).Run
+	}
+	go func() {
+		defer close(p.ended)
+		defer p.link.Close()
+		p.err = run(ctx)
+	}()
+	go func() {
+		select {
+		case <-p.link.Killed():
+			cancel()
+			time.Sleep(time.Second)
+			select {
+			case w.deaths <- struct{}{}:
+			default:
+			}
+		case <-p.ended:
+		}
+	}()
+	select {
+	case <-p.started:
+	case <-p.ended:
+		text := "a harmless deployment is refused"
+		if strings.Contains(p.err.Error(), "If that was renamed") {
+			text = "a new consumer is refused as a rename"
+		}
+		w.faults = append(w.faults, fault{vanished, text, p.err.Error()})
+	}
+}
+
+// halt stops all processes of some databases, as SIGTERM does.
+func (w *world) halt(databases ...*database) {
+	var all []*process
+	for _, db := range databases {
+		all, db.processes = append(all, db.processes...), nil
+	}
+	w.haltEach(all)
+}
+
+func (w *world) haltEach(processes []*process) {
+	for _, p := range processes {
+		p.cancel()
+	}
+	for _, p := range processes {
+		<-p.ended
+		if p.err != nil && bell.Closed(p.started) && !bell.Closed(p.link.Killed()) {
+			w.faults = append(w.faults, fault{vanished, "a service ends by itself", p.err.Error()})
+		}
+	}
+}
+
+// restart deploys the program. If it rolls, the last process runs on beside the new one, until the next deployment.
+func (w *world) restart(db *database, rolls bool) {
+	older := len(db.processes)
+	if rolls && db.running() != nil {
+		older--
+	}
+	w.haltEach(db.processes[:older])
+	db.processes = slices.Clone(db.processes[older:])
+	w.launch(db)
+}
+
+// stop stops a database's processes until the verb "back".
+func (w *world) stop(s step) {
+	db := w.homes[s.Name]
+	db.stopped = true
+	w.halt(db)
+}
+
+// kill kills a process now, or at its nth call of the store from now.
+func (w *world) kill(s step) {
+	db := w.homes[s.Name]
+	p := db.running()
+	switch {
+	case p == nil:
+		return
+	case numberIn(s) == 0:
+		p.link.Kill()
+	default:
+		p.link.KillAt(numberIn(s), s.Has("before"))
+	}
+	w.noteDoubt(db)
+}

@@ -1,0 +1,120 @@
+package world
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"reflect"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/bell"
+	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/test/random/world/site"
+)
+
+var idMember = regexp.MustCompile(`"ID":"(\w+)"`)
+
+// idIn returns the intent that a payload names, or "".
+func idIn(payload []byte) string {
+	if found := idMember.FindSubmatch(payload); found != nil {
+		return string(found[1])
+	}
+	return ""
+}
+
+// produce stores a message with a new ID. Producers have a way to the broker even while the services don't.
+func (w *world) produce(topic, orderingKey string, value any) {
+	payload, _ := json.Marshal(value) // all messages are plain structs
+	metadata := map[string]string{"name": reflect.TypeOf(value).Name(), outbox.MetadataKey: orderingKey}
+	w.site.Send(topic, site.Message{ID: w.ledger.freshNumber(), Metadata: metadata, Payload: payload})
+}
+
+func (w *world) send(s step) {
+	s.Verb = "send"
+	if one := w.ledger.begin(s); one != nil {
+		one.holds = w.holdsKeys()
+		w.sendCopy(one, 100, s.Has("unreadable"))
+	}
+}
+
+func (w *world) resend(s step) {
+	if one := w.ledger.intent(s.Name); one.mayBeResent() {
+		w.sendCopy(one, 100, s.Has("unreadable"))
+	}
+}
+
+// reuse is a retry with a changed amount.
+func (w *world) reuse(s step) {
+	if one := w.ledger.intent(s.Name); one.mayBeResent() {
+		w.sendCopy(one, 101, false)
+	}
+}
+
+func (w *world) sendCopy(of *intent, cents int, unreadable bool) {
+	sent := order{ID: of.Name, Account: of.account(), Cents: cents}
+	w.ledger.copies = append(w.ledger.copies, sentCopy{of, time.Now()})
+	if of.Has("credit") {
+		w.produce(topicOrders, sent.Account, credit(sent))
+		return
+	}
+	if unreadable {
+		sent.Format = w.ledger.newFormat()
+	}
+	w.produce(topicOrders, sent.Account, sent)
+}
+
+func (w *world) checkout(s step) {
+	if one := w.ledger.begin(s); one != nil {
+		w.produce(topicCarts, s.Name, cart{s.Name, one.saga()})
+	}
+}
+
+// pay reports a payment that a purchase still needs.
+func (w *world) pay(s step) {
+	one := w.ledger.intent(s.Name)
+	if !one.mayBeResent() || len(one.paid) >= one.payments() {
+		return
+	}
+	one.paid = append(one.paid, time.Now())
+	event := payment{Number: fmt.Sprint(s.Name, "p", len(one.paid)), ID: s.Name}
+	w.produce(topicPayments, s.Name, event)
+	if s.Has("twice") {
+		w.produce(topicPayments, s.Name, event)
+	}
+}
+
+// call is a request with an Idempotency-Key, or a webhook. Its client tries again after each step, until it has a success.
+func (w *world) call(s step) {
+	if one := w.ledger.begin(s); one != nil {
+		one.unanswered = true
+	}
+}
+
+// retry is a client that has missed its answer.
+func (w *world) retry(s step) {
+	if one := w.ledger.intent(s.Name); one.mayBeResent() {
+		one.unanswered = true
+	}
+}
+
+func (w *world) repeatCalls() {
+	p := w.homes["shop"].running()
+	for _, one := range w.ledger.intents {
+		if p == nil || !one.unanswered || !one.mayBeResent() {
+			continue
+		}
+		body := strings.NewReader(fmt.Sprintf(`{"ID":%q}`, one.Name))
+		request := httptest.NewRequestWithContext(context.Background(), http.MethodPost, "/", body)
+		request.Header = http.Header{"Content-Type": {"application/json"}, "Idempotency-Key": {one.Name}}
+		answer := httptest.NewRecorder()
+		p.doors[one.Verb].ServeHTTP(answer, request)
+		w.tell("%s is answered with %d %q", one.Name, answer.Code, answer.Body)
+		if answer.Code < http.StatusMultipleChoices && !bell.Closed(p.link.Killed()) {
+			one.unanswered, one.answered = false, time.Now()
+		}
+	}
+}

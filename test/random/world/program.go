@@ -1,0 +1,332 @@
+package world
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/httpguard"
+	"github.com/oncebox/oncebox/consumer/webhook"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/jobs"
+	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/saga"
+)
+
+// The mall has only the parts that its story needs:
+//
+//	orders   ─► billing, billing-2 ─► invoices ─► paying ─► the bank
+//	         │                     └► reminders ─► reminding, ten minutes later
+//	         └► mailer
+//	carts    ─► selling ─► a saga ─► stock, till ─► the bank; it awaits payments ─► clearing, deposit, balance
+//	requests and webhooks ─► notes ─► noting
+//
+// Each effect in a database is a line of its books, such as "billing o1". Every message has the ID of its intent.
+const (
+	topicOrders, topicInvoices, topicReminders = "orders", "invoices", "reminders"
+	topicCarts, topicPayments, topicAnswers    = "carts", "payments", "answers"
+	topicDepot, topicTill, topicNotes          = "depot", "till", "notes"
+)
+
+// The messages.
+type (
+	order struct {
+		ID      string `once:"key"`
+		Account string `once:"order"`
+		Cents   int    `once:"same"`
+		// Format is set in a message that the consumers can't read until the cause is fixed.
+		Format string `json:",omitempty"`
+	}
+	credit  order
+	invoice struct {
+		Number string `once:"key"`
+		ID     string `once:"same"`
+	}
+	note struct {
+		ID string `once:"key,nofingerprint"`
+	}
+	cart struct {
+		ID   string `once:"key"`
+		Saga string `once:"same"`
+	}
+	payment struct {
+		Number string `once:"key"`
+		ID     string `once:"same"`
+	}
+
+	reserve struct{ ID string }
+	release struct{ ID string }
+	charge  struct{ ID string }
+	refund  struct{ ID string }
+	receipt struct{ ID string }
+
+	// purchase is the data of a saga.
+	purchase struct {
+		ID       string
+		Payments []string
+	}
+)
+
+// paymentTimeout is how long a saga waits for each payment.
+const paymentTimeout = 30 * time.Minute
+
+// reader is a consumer.
+type reader struct{ name, topic, service string }
+
+// readers returns the consumers of a program.
+func (w *world) readers(of program) (all []reader) {
+	add := func(has bool, service, topic string, names ...string) {
+		for _, name := range names {
+			if has {
+				all = append(all, reader{name, topic, service})
+			}
+		}
+	}
+	sagas := mentions(w.story, "checkout")
+	add(!of.replaced, "shop", topicOrders, "billing")
+	add(of.rebuilt, "shop", topicOrders, "billing-2")
+	add(of.mailer, "shop", topicOrders, "mailer")
+	add(w.setup.Has("reminders"), "shop", topicReminders, "reminding")
+	add(w.setup.Has("paying"), "payments", topicInvoices, "paying")
+	add(mentions(w.story, "request") || mentions(w.story, "hook"), "shop", topicNotes, "noting")
+	add(sagas, "shop", topicCarts, "selling")
+	add(sagas, "shop", topicAnswers, "answering")
+	add(sagas, "depot", topicDepot, "stock")
+	add(sagas, "payments", topicTill, "till")
+	add(mentions(w.story, "transfer"), "shop", topicPayments, "clearing")
+	add(mentions(w.story, "layaway"), "shop", topicPayments, "deposit", "balance")
+	return all
+}
+
+func (w *world) reader(name string) (_ reader, ok bool) {
+	all := w.readers(w.program)
+	i := slices.IndexFunc(all, func(one reader) bool { return one.name == name })
+	if i < 0 {
+		return reader{}, false
+	}
+	return all[i], true
+}
+
+// service is the program of one process. Its handlers use only those fields of the world that never change.
+type service[Tx any] struct {
+	*oncebox.Service[Tx]
+	world   *world
+	process *process
+}
+
+func newService[Tx any](w *world, db *database, p *process, on oncebox.Database[Tx]) service[Tx] {
+	s := service[Tx]{world: w, process: p, Service: oncebox.New(on, oncebox.Config{
+		Broker: p.link.Broker(), Migrate: true, NoSignals: true, NoMetrics: true, Logger: w.logger().With("database", db.number),
+	})}
+	s.describe()
+	for _, one := range w.readers(p.program) {
+		if w.homes[one.service] == db {
+			s.subscribe(one)
+			s.Configure(func(c *oncebox.Settings) { p.program.configure(c, one, db.number) }, one.name)
+		}
+	}
+	if db == w.homes["shop"] && w.setup.Has("job") {
+		oncebox.AddJob(s.Service, jobs.Config{Name: "closing", Every: time.Hour}, func(ctx context.Context, tx Tx, at time.Time) error {
+			return w.site.Book(ctx, tx, closingOf(at))
+		})
+	}
+	s.Go(func(ctx context.Context) error {
+		close(p.started)
+		<-ctx.Done()
+		return nil
+	})
+	return s
+}
+
+func closingOf(at time.Time) string { return "closing " + at.UTC().Format(time.RFC3339) }
+
+func (s service[Tx]) describe() {
+	orders := oncebox.Type[order]{Decode: func(payload []byte) (o order, err error) {
+		if err := json.Unmarshal(payload, &o); err != nil {
+			return o, err
+		}
+		if !s.world.ledger.isReadable(o) {
+			return o, errors.New("unknown format")
+		}
+		return o, nil
+	}}
+	if s.process.program.rekeyed {
+		orders.Key = func(o order) string { return dedup.JoinParts(o.Account, o.ID) }
+	}
+	oncebox.Describe(s.Service, orders)
+}
+
+func (s service[Tx]) subscribe(r reader) {
+	switch r.name {
+	case "billing", "billing-2", "mailer":
+		oncebox.Handle(s.Service, r.name, r.topic, func(ctx context.Context, tx Tx, o order) error { return s.bill(ctx, tx, r.name, o.ID) })
+		if s.process.program.credits {
+			oncebox.Handle(s.Service, r.name, r.topic, func(ctx context.Context, tx Tx, c credit) error { return s.bill(ctx, tx, r.name, c.ID) })
+		}
+	case "reminding", "noting":
+		oncebox.Handle(s.Service, r.name, r.topic, func(ctx context.Context, tx Tx, n note) error { return s.run(ctx, tx, r.name, r.name, n.ID) })
+		if r.name == "noting" {
+			s.openDoors()
+		}
+	case "paying":
+		s.addPaying(r)
+	case "selling":
+		s.addSagas(r)
+	case "answering":
+		s.SagaAnswers(r.name, r.topic)
+	case "stock":
+		oncebox.HandleCommand(s.Service, r.name, r.topic,
+			func(ctx context.Context, tx Tx, c reserve) (receipt, error) {
+				return receipt(c), s.run(ctx, tx, r.name, "reserve", c.ID)
+			},
+			func(ctx context.Context, tx Tx, c release, _ receipt) error {
+				return s.run(ctx, tx, r.name, "release", c.ID)
+			})
+	case "till":
+		s.addTill(r)
+	}
+}
+
+// run is a handler's whole work, unless it publishes. It fails only after its write.
+func (s service[Tx]) run(ctx context.Context, tx Tx, consumer, effect, id string) error {
+	s.world.ledger.noteRun(consumer, id)
+	return s.book(ctx, tx, effect, id)
+}
+
+func (s service[Tx]) book(ctx context.Context, tx Tx, effect, id string) error {
+	if err := s.world.site.Book(ctx, tx, lineOf(effect, id)); err != nil {
+		return err
+	}
+	return s.world.ledger.failureOf(effect, id)
+}
+
+func (s service[Tx]) bill(ctx context.Context, tx Tx, consumer, id string) error {
+	if consumer == "mailer" {
+		return s.run(ctx, tx, consumer, consumer, id)
+	}
+	made := invoice{Number: id, ID: id}
+	if s.world.setup.Has("fresh-keys") {
+		made.Number = s.world.ledger.freshNumber()
+	}
+	err := oncebox.Publish(ctx, topicInvoices, made)
+	if err == nil && s.world.setup.Has("reminders") {
+		err = oncebox.Publish(ctx, topicReminders, note{id}, func(m *outbox.Message) { m.Delay = 10 * time.Minute })
+	}
+	if err != nil {
+		return err
+	}
+	return s.run(ctx, tx, consumer, consumer, id)
+}
+
+func (s service[Tx]) recovery() consumer.Recovery {
+	if s.world.setup.Has("manual") {
+		return consumer.Manual()
+	}
+	return consumer.SafeToRepeat(23 * time.Hour)
+}
+
+func (s service[Tx]) addPaying(r reader) {
+	move := s.world.bank.client(s.process.link.Killed())
+	oncebox.HandleLeased(s.Service, r.name, r.topic, s.recovery(),
+		func(ctx context.Context, due invoice) (receipt, error) {
+			s.world.ledger.noteRun(r.name, due.ID)
+			return receipt{due.ID}, move(ctx, "charge", due.ID)
+		},
+		func(ctx context.Context, tx Tx, due invoice, _ receipt) error { return s.book(ctx, tx, r.name, due.ID) })
+	if s.world.setup.Has("message-ids") {
+		s.Configure(func(c *oncebox.Settings) { c.Key = consumer.MessageUUID() }, r.name)
+	}
+}
+
+func (s service[Tx]) addTill(r reader) {
+	move := s.world.bank.client(s.process.link.Killed())
+	call := func(ctx context.Context, kind, id string) (receipt, error) {
+		s.world.ledger.noteRun(r.name, id)
+		return receipt{id}, move(ctx, kind, id)
+	}
+	oncebox.HandleCommandLeased(s.Service, r.name, r.topic, s.recovery(),
+		func(ctx context.Context, c charge) (receipt, error) { return call(ctx, "charge", c.ID) },
+		func(ctx context.Context, tx Tx, c charge, _ receipt) error { return s.book(ctx, tx, "charge", c.ID) },
+		func(ctx context.Context, c refund, _ receipt) (receipt, error) { return call(ctx, "refund", c.ID) },
+		func(ctx context.Context, tx Tx, c refund, _ receipt) error { return s.book(ctx, tx, "refund", c.ID) })
+}
+
+// addSagas adds three kinds of purchase. A card is charged at once. A transfer is charged, and then awaited. A layaway awaits two payments.
+func (s service[Tx]) addSagas(selling reader) {
+	type sagaStep = saga.Step[purchase]
+	reserving := sagaStep{
+		Name:       "reserve",
+		Do:         oncebox.Send(s.Service, topicDepot, func(p *purchase) reserve { return reserve{p.ID} }),
+		Compensate: oncebox.Send(s.Service, topicDepot, func(p *purchase) release { return release{p.ID} }),
+	}
+	charging := sagaStep{
+		Name:       "charge",
+		Do:         oncebox.Send(s.Service, topicTill, func(p *purchase) charge { return charge{p.ID} }),
+		Compensate: oncebox.Send(s.Service, topicTill, func(p *purchase) refund { return refund{p.ID} }),
+	}
+	confirming := sagaStep{Name: "confirm", Do: oncebox.Step(s.Service, func(ctx context.Context, tx Tx, p *purchase) error {
+		err := s.book(ctx, tx, "confirm", p.ID)
+		for _, number := range p.Payments {
+			err = errors.Join(err, s.book(ctx, tx, "payment", number))
+		}
+		return err
+	})}
+	rejecting := oncebox.Step(s.Service, func(ctx context.Context, tx Tx, p *purchase) error { return s.book(ctx, tx, "reject", p.ID) })
+
+	sagas := make(map[string]*saga.Saga[purchase])
+	add := func(kind string, steps ...sagaStep) {
+		sagas[kind] = oncebox.AddSaga(s.Service, saga.Definition[purchase]{Name: kind, Steps: steps, RolledBack: rejecting})
+	}
+	add("card", reserving, charging, confirming)
+	if mentions(s.world.story, "transfer") {
+		add("transfer", reserving, charging, s.awaiting("transfer", "clearing"), confirming)
+	}
+	if mentions(s.world.story, "layaway") {
+		add("layaway", reserving, s.awaiting("layaway", "deposit"), s.awaiting("layaway", "balance"), confirming)
+	}
+	oncebox.Handle(s.Service, selling.name, selling.topic, func(ctx context.Context, tx Tx, c cart) error {
+		if _, err := sagas[c.Saga].Start(ctx, dedup.Key{Scope: dedup.Global, ID: c.ID}, purchase{ID: c.ID}); err != nil {
+			return err
+		}
+		return s.run(ctx, tx, selling.name, selling.name, c.ID)
+	})
+}
+
+func (s service[Tx]) awaiting(kind, name string) saga.Step[purchase] {
+	instance := func(event payment) dedup.Key {
+		if s.world.ledger.intent(event.ID).saga() != kind {
+			return dedup.Key{}
+		}
+		return dedup.Key{Scope: dedup.Global, ID: event.ID}
+	}
+	take := func(p *purchase, event payment) error {
+		p.Payments = append(p.Payments, event.Number)
+		return nil
+	}
+	return saga.Step[purchase]{Name: name, Timeout: paymentTimeout, Do: oncebox.Await(s.Service, name, topicPayments, instance, take)}
+}
+
+func (s service[Tx]) openDoors() {
+	endpoint := s.Endpoint(httpguard.Config{Name: "asking", Scope: httpguard.Everyone, PredictableKeys: true}, func(w http.ResponseWriter, r *http.Request, tx Tx) {
+		var n note
+		err := json.NewDecoder(r.Body).Decode(&n)
+		if err := errors.Join(err, oncebox.Publish(r.Context(), topicNotes, n), s.book(r.Context(), tx, "request", n.ID)); err != nil {
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+			return
+		}
+		w.WriteHeader(http.StatusCreated)
+	})
+	hook := s.Webhook(webhook.Config{Name: "hearing", Topic: topicNotes, Sender: webhook.Sender{
+		Name:      "carrier",
+		Signature: webhook.VerifierFunc(func(context.Context, *webhook.Request) error { return nil }),
+		Events: webhook.ReaderFunc(func(r *webhook.Request) ([]webhook.Event, error) {
+			return []webhook.Event{{ID: []string{idIn(r.Body)}, Type: "note", Payload: r.Body}}, nil
+		}),
+	}})
+	s.process.doors = map[string]http.Handler{"request": endpoint, "hook": hook}
+}

@@ -1,0 +1,271 @@
+package world
+
+import (
+	"fmt"
+	"io"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/oncebox/oncebox/test/random/world/site"
+)
+
+const (
+	day = 24 * time.Hour
+	// brokerKeeps is how long the broker keeps a message, unless the site has the word "forever".
+	brokerKeeps = 7 * day
+	// moment is the time between two steps. It is too short for a poll, so steps overlap with what they have caused.
+	moment = 300 * time.Millisecond
+	// rest is long enough for a message to pass through all services.
+	rest = 5 * time.Second
+)
+
+// world is one history. Only the story's goroutine uses it; processes share the ledger and the bank.
+type world struct {
+	story  story
+	began  time.Time
+	setup  words // of the opening
+	site   site.Site
+	ledger *ledger
+	bank   *bank
+	log    io.Writer // nil unless the story is replayed
+
+	program   program
+	databases []*database // those that are in use; the shop's is first
+	homes     map[string]*database
+	deaths    chan struct{}
+
+	brokerAway bool
+	faults     []fault // that show before the end
+}
+
+// database is one of the site, with the processes that use it.
+type database struct {
+	number        int
+	processes     []*process // the newest is last
+	stopped, away bool
+	backup        *backup
+	// restoredFrom is the time of the backup, until the restore's procedure is done.
+	restoredFrom time.Time
+	explained    map[string]bool // the operator's file for reconcile
+}
+
+// play plays a story, mends all that it has broken, and returns its faults. Call it in a bubble of package testing/synctest.
+func play(open site.Open, s story, log io.Writer) []fault {
+	w := newWorld(open, s, log)
+	defer w.close()
+	w.supervise()
+	for _, one := range s {
+		if len(w.faults) > 0 {
+			return w.faults
+		}
+		w.tell("> %v", one)
+		verbsByName[one.Verb].do(w, one)
+		if !one.Has("quick") {
+			w.pass(moment)
+		}
+	}
+	return w.finish()
+}
+
+func newWorld(open site.Open, s story, log io.Writer) *world {
+	w := &world{story: s, began: time.Now(), log: log, ledger: newLedger(), deaths: make(chan struct{}, 1)}
+	if len(s) > 0 && s[0].Verb == opening.name {
+		w.setup = s[0].Words
+	}
+	w.site, w.bank = open(w.keeps()), newBank(w.ledger)
+	w.databases = []*database{{}}
+	w.homes = map[string]*database{"shop": w.databases[0], "payments": w.databases[0], "depot": w.databases[0]}
+	for i, service := range []string{"payments", "depot"} {
+		hasWork := mentions(s, "checkout") || service == "payments" && w.setup.Has("paying")
+		if hasWork && w.setup.Has(service+"-apart") {
+			w.homes[service] = &database{number: i + 1}
+			w.databases = append(w.databases, w.homes[service])
+		}
+	}
+	return w
+}
+
+func (w *world) close() {
+	w.halt(w.databases...)
+	w.site.Close()
+	time.Sleep(time.Hour) // for the timers of retried reports
+}
+
+// keeps returns how long the broker keeps a message, or zero for ever.
+func (w *world) keeps() time.Duration {
+	if w.setup.Has("forever") {
+		return 0
+	}
+	return brokerKeeps
+}
+
+func (w *world) isDeleted(sent time.Time) bool { return w.keeps() > 0 && time.Since(sent) >= w.keeps() }
+
+func (w *world) tell(format string, values ...any) {
+	if w.log != nil {
+		fmt.Fprintf(w.log, "%s %s\n", time.Now().UTC().Format("Jan 02 15:04:05.000"), fmt.Sprintf(format, values...))
+	}
+}
+
+func (w *world) logger() *slog.Logger {
+	if w.log == nil {
+		return slog.New(slog.DiscardHandler)
+	}
+	return slog.New(slog.NewTextHandler(w.log, nil))
+}
+
+// pass lets time pass while the processes run. One that dies is started again.
+func (w *world) pass(length time.Duration) {
+	if length >= time.Minute {
+		w.noteWait(!w.isAllUp())
+	}
+	end := time.After(length)
+	for {
+		select {
+		case <-w.deaths:
+			w.supervise()
+		case <-end:
+			w.repeatCalls()
+			return
+		}
+	}
+}
+
+func (w *world) wait(s step) {
+	length, _ := time.ParseDuration(s.Name)
+	w.pass(length)
+}
+
+// sleep lets a long time pass. Polls would make that dear, so no process runs meanwhile. Afterwards an order shows the sweeper
+// that the consumers have no backlog.
+func (w *world) sleep(s step) {
+	length, _ := time.ParseDuration(s.Name)
+	w.pass(rest)
+	w.skip(length)
+	w.send(step{Name: fmt.Sprint("t", len(w.ledger.intents))})
+	w.pass(rest)
+	for _, db := range w.databases {
+		w.operatorAt(db, nil).sweep()
+	}
+}
+
+func (w *world) skip(length time.Duration) {
+	w.halt(w.databases...)
+	w.noteWait(true)
+	hasBacklog := slices.ContainsFunc(w.databases, w.hasBacklog)
+	w.site.Sleep(length)
+	if hasBacklog && w.keeps() > 0 {
+		w.ledger.noteRisk(time.Now().Add(-w.keeps()), "the broker has deleted a message unread")
+	}
+	w.supervise()
+	w.program.keysMayChange = w.program.keysMayChange && w.homes["shop"].running() == nil
+}
+
+func (w *world) hasBacklog(db *database) bool {
+	return slices.ContainsFunc(w.readers(w.program), func(r reader) bool { return w.homes[r.service] == db && !w.site.IsRead(r.name, r.topic) })
+}
+
+func (w *world) isUp(db *database) bool { return !w.brokerAway && !db.away && !db.stopped }
+
+func (w *world) isAllUp() bool {
+	return !w.bank.isAway() && !slices.ContainsFunc(w.databases, func(db *database) bool { return !w.isUp(db) })
+}
+
+// noteWait is called when minutes pass. An outage is a cause to turn back for a purchase whose commands are not all answered.
+// A pause is none, and what has reached the broker in time counts.
+func (w *world) noteWait(isOutage bool) {
+	answered := make(map[string]int)
+	for _, one := range w.site.Stored(topicAnswers) {
+		answered[idIn(one.Payload)]++
+	}
+	for _, one := range w.ledger.intents {
+		switch {
+		case one.Verb != "checkout" || w.isBooked("confirm", one) || w.isBooked("reject", one):
+		case isOutage && answered[one.Name] < one.commands():
+			w.ledger.excuse(one.Name)
+		case w.ledger.hasPause():
+			one.hindrance = "a pause"
+		case isOutage:
+			one.hindrance = "an outage of its own service"
+		}
+	}
+}
+
+func (w *world) takeAway(s step) { w.setAway(s.Name, true) }
+
+func (w *world) setAway(server string, away bool) {
+	switch server {
+	case "bank":
+		w.bank.setAway(away)
+	case "broker":
+		w.brokerAway = away
+		w.site.BrokerAway(away)
+	default:
+		db := w.homes[server]
+		db.away = away
+		w.site.DatabaseAway(db.number, away)
+		if away {
+			w.noteDoubt(db)
+		}
+	}
+}
+
+// bringBack ends all outages, and starts what was stopped.
+func (w *world) bringBack(step) {
+	for _, server := range []string{"bank", "broker", "shop", "payments", "depot"} {
+		w.setAway(server, false)
+	}
+	for _, db := range w.databases {
+		db.stopped = false
+	}
+	w.supervise()
+}
+
+// lose loses the next answer of the bank, or that of a database's nth call from now.
+func (w *world) lose(s step) {
+	if s.Name == "bank" {
+		w.bank.loseAnswer()
+		w.noteDoubt(w.homes["payments"])
+		return
+	}
+	db := w.homes[s.Name]
+	if p := db.running(); p != nil {
+		p.link.LoseAnswer(max(numberIn(s), 1))
+		w.noteDoubt(db)
+	}
+}
+
+// noteDoubt is called when a payment's outcome may become unknown. With manual recovery, its saga then waits for the operator.
+func (w *world) noteDoubt(db *database) {
+	if w.setup.Has("manual") && db == w.homes["payments"] {
+		w.ledger.doubts = true
+	}
+}
+
+// finishRounds is how often the operator comes back at the end. Each round lets every timeout pass once.
+const finishRounds = 8
+
+// finish ends all outages and fixes all causes. Then the operator must get the books right, and `oncebox stuck` empty.
+func (w *world) finish() (found []fault) {
+	w.tell("> the end")
+	w.bringBack(step{})
+	w.fix(step{})
+	for round := 0; round < finishRounds && len(w.faults) == 0; round++ {
+		w.pass(rest)
+		w.attend(step{})
+		w.resume(step{}) // a pause that a restore has lost is not listed
+		w.retire(step{})
+		w.pass(rest)
+		found = w.judge()
+		if round > 0 && !slices.ContainsFunc(found, fault.mayPass) { // the first round may leave copies that are not due yet
+			break
+		}
+		w.skip(35 * time.Minute)
+	}
+	for _, db := range w.databases {
+		w.tell("books of database %d: %q", db.number, w.books(db))
+	}
+	w.tell("bank: %v", w.bank.statement())
+	return append(w.faults, found...)
+}
