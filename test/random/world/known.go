@@ -96,7 +96,7 @@ var knownFailures = []knownFailure{
 		what:  "a restore loses a pause",
 		texts: []string{"a handler starts in a pause"},
 		needs: "pause restore",
-		story: "send o1 broken; backup shop; pause billing; restore shop",
+		story: "backup shop; pause billing; restore shop; send o1",
 	}, {
 		what:  "saga retry --restored sends a command again that still waits in another database",
 		texts: []string{"a line of reserve is booked twice", "the bank makes a charge twice"},
