@@ -18,9 +18,12 @@ import (
 // It behaves as broker/nats does with Create, and delivers the same metadata: every consumer of a topic gets each message, a
 // consumer's position outlasts its service, and messages can be delivered for 7 days. If several services run one consumer, one
 // of them reads and the others stand by. Topics have no wildcards, messages have no size limit, and their memory is never freed.
-type Broker struct{ brokerHandle }
+type Broker struct {
+	brokerHandle //nolint:unused // package memlog reaches it by an unexported method
+}
 
-type brokerHandle = memlog.Handle
+// brokerHandle is an alias, so that embedding it adds no exported field.
+type brokerHandle = memlog.Handle //nolint:unused // as above
 
 // Connect implements [broker.Broker]. A service calls it.
 func (b *Broker) Connect(_ context.Context, service broker.Service) (broker.Connection, error) {

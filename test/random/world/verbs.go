@@ -31,10 +31,28 @@ type verb struct {
 const services = "shop payments depot"
 
 // opening describes the site and the program. It is the first step, if a story has one.
+//
+//	paying, reminders, job         the program has that part
+//	manual                         payments have manual recovery, and not SafeToRepeat
+//	payments-apart, depot-apart    that service has a database of its own
+//	forever                        the broker deletes nothing
+//	fresh-keys                     each run of a handler gives its event a new key
+//	message-ids                    the receiver of events takes their message IDs for keys
 var opening = verb{"open", 0, func(*world, step) {}, among("mall"), []string{
 	"50 paying", "30 manual", "25 reminders", "15 job", "40 payments-apart", "30 depot-apart", "40 forever", "40 fresh-keys message-ids",
 }}
 
+// verbs are described where they are carried out. These words give a message a cause to fail, which lasts until "fix":
+//
+//	broken      billing fails permanently
+//	failing     billing, its rebuild and the depot fail at each attempt
+//	unreadable  it has a format that the consumers can't decode
+//	credit      its type has no handler
+//	declined    the bank refuses the charge
+//	unbooked    the charge succeeds, and its booking fails
+//	no-stock    the depot refuses
+//
+// A flaky message fails twice. After a quick step, the next one follows at once.
 var verbs = []verb{
 	// producers.go
 	{"send", 24, (*world).send, next("o"), []string{"40 other-account", "45 broken broken failing flaky flaky unreadable credit declined unbooked", "30 quick"}},
