@@ -76,6 +76,8 @@ func TestRecords_KeepTheirBytesAndAreNoConsumers(t *testing.T) {
 
 	rows, err := st.Contracts(ctx)
 	require.NoError(t, err)
+	home, err := st.Home(ctx)
+	require.NoError(t, err)
 	stored := make(map[string]string)
 	for _, row := range rows {
 		stored[row.Consumer] = string(row.Terms)
@@ -83,7 +85,7 @@ func TestRecords_KeepTheirBytesAndAreNoConsumers(t *testing.T) {
 	require.Equal(t, map[string]string{
 		" lifecycle": `{"paused":{"billing":"2026-01-02T12:00:00Z"}}`,
 		" outbox":    `{"publishes_to":{"kind":"NATS"},"publishes_since":"2026-01-02T12:00:00Z"}`,
-		" restore":   `{"distrusted_until":"2026-01-02T12:00:00Z","open":true}`,
+		" restore":   `{"distrusted_until":"2026-01-02T12:00:00Z","open":true,"home":"` + home + `"}`,
 		" scheduled": `{"last_call":"2026-01-02T12:00:00Z"}`,
 		"billing":    `{}`,
 	}, stored)
