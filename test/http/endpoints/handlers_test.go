@@ -204,23 +204,29 @@ func TestEndpoint_AnswersAnOutageThatAGetMeetsWith503(t *testing.T) {
 type crowded struct {
 	*postgres.Store
 	asking, most atomic.Int32
+	late         atomic.Int32 // questions for which the guard's fixed timeout was too short
 }
 
-func (c *crowded) ask() (done func()) {
+func (c *crowded) ask(ctx context.Context) (done func()) {
 	if now := c.asking.Add(1); now > 1 {
 		c.most.Store(now)
 	}
 	time.Sleep(time.Millisecond) // others would come meanwhile
-	return func() { c.asking.Add(-1) }
+	return func() {
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			c.late.Add(1)
+		}
+		c.asking.Add(-1)
+	}
 }
 
 func (c *crowded) BeginRecord(ctx context.Context, claim store.RecordClaim, over *dedup.Record) (store.RecordUnit, *store.HeldRecord, error) {
-	defer c.ask()()
+	defer c.ask(ctx)()
 	return c.Store.BeginRecord(ctx, claim, over)
 }
 
 func (c *crowded) Take(ctx context.Context, claim store.RecordClaim) (store.RecordLease, *store.HeldRecord, error) {
-	defer c.ask()()
+	defer c.ask(ctx)()
 	return c.Store.Take(ctx, claim)
 }
 
@@ -234,7 +240,11 @@ func TestGuard_AsksTheStoreForOneDuplicateAtATime(t *testing.T) {
 			var all sync.WaitGroup
 			for range 100 {
 				all.Go(func() {
-					assert.Equal(t, created, serve(guard.Handler(b.settling(number, created)), b.request(number)).Code)
+					for again := true; again; { // on a slow machine, 503 is the right answer
+						answer := serve(guard.Handler(b.settling(number, created)), b.request(number))
+						again = answer.Code == http.StatusServiceUnavailable && st.late.Load() > 0
+						assert.True(t, again || answer.Code == created, "%d: %s", answer.Code, answer.Body)
+					}
 				})
 			}
 			all.Wait()
