@@ -20,17 +20,12 @@ type reportDoc struct {
 	IsLast bool
 }
 
-func reportKey(of store.Consumer, process string) Key {
-	return Key{Name: "w" + hexOf(digest(of.Name, fmt.Sprint(of.Shadow), process))}
-}
-
-func lastReportKey(of store.Consumer) Key { return reportKey(of, "last") }
-
 func (d *reportDoc) key() Key {
-	if d.IsLast {
-		return lastReportKey(d.Consumer)
+	of := "last"
+	if !d.IsLast {
+		of = hexOf(d.Process)
 	}
-	return reportKey(d.Consumer, hexOf(d.Process))
+	return Key{Name: "w" + hexOf(digest(d.Consumer.Name, fmt.Sprint(d.Consumer.Shadow), of))}
 }
 
 func (d *reportDoc) entries() []Entry { return []Entry{allReports.entry(d, rankOf(d.Consumer.Name))} }
@@ -61,6 +56,7 @@ func (d *reportDoc) fields(c *codec) {
 type usage struct {
 	units, unused atomic.Int64
 	told          atomic.Bool
+	thinned       atomic.Int64 // when this process has last looked for needless reports, in Unix seconds
 }
 
 func (s *Store) usageOf(consumer string) *usage {
@@ -81,70 +77,81 @@ func (s *Store) ReportConsumer(ctx context.Context, told store.Report) error {
 	if _, err := s.register(ctx, told.Consumer); err != nil {
 		return err
 	}
-	var sample *sampleDoc
-	var reviewDue bool
 	err = s.change(ctx, "report consumer", func(e *edit) error {
-		found, err := s.table.Get(ctx, lastReportKey(told.Consumer), sampleKey(rankOf(told.Consumer.Name), told.Consumer.Shadow))
-		if err != nil {
-			return err
-		}
-		previous, err := decoded[reportDoc](found[0])
-		if err != nil {
-			return err
-		}
-		if sample, err = decoded[sampleDoc](found[1]); err != nil {
-			return err
-		}
-		sample = cmp.Or(sample, &sampleDoc{Consumer: told.Consumer})
-
-		next := &reportDoc{Report: rules.NewReport(told, nil, e.at)}
-		if previous != nil {
-			next.Report = rules.NewReport(told, &previous.Report, e.at)
+		next := &reportDoc{Report: rules.NewReport(told, nil, e.at), IsLast: true}
+		before, err := load[reportDoc](ctx, e, next.key())
+		if before != nil {
+			next.Report = rules.NewReport(told, &before.Report, e.at)
 		}
 		counts := s.usageOf(told.Consumer.Name)
 		next.Link = store.Link{Units: counts.units.Load(), Unused: counts.unused.Load()}
-		reviewDue = e.at.Sub(sample.Reviewed).Abs() >= reviewEvery
-		if reviewDue {
-			sample.Reviewed = e.at
-		}
-		if sample.enter(next, previous) || reviewDue {
-			e.put(sample)
-		}
 		e.set(next)
-		e.set(&reportDoc{Report: next.Report, IsLast: true})
-		e.markSampling()
+		e.set(&reportDoc{Report: next.Report})
 		e.write.Hasty = true
-		return nil
+		return err
 	})
-	if err == nil && reviewDue {
-		_ = s.review(ctx, told.Consumer, sample.Missed) // the report is stored, and the next review goes on
+	if err == nil {
+		s.thinReports(ctx, told.Consumer.Name)
 	}
 	return err
 }
 
-// reportsOf selects the reports of a consumer, or of all if its name is empty.
-func reportsOf(consumer string) Span {
-	if consumer == "" {
-		return under("")
-	}
-	return under(rankOf(consumer))
-}
+const (
+	// endedKept is how many reports of ended processes a consumer keeps, beside one for each of its settings.
+	endedKept = 16
+	// thinnedAtOnce fits into one write.
+	thinnedAtOnce = 25
+)
 
-func newestFirst(a, b *reportDoc) int { return b.At.Compare(a.At) }
+// thinReports removes reports of ended processes that say nothing new, since each look reads them all. A function may run in hundreds
+// of instances a day. A process does so with its first report, and then now and then.
+func (s *Store) thinReports(ctx context.Context, consumer string) {
+	now, last := s.now(), &s.usageOf(consumer).thinned
+	if now.Sub(time.Unix(last.Load(), 0)) < rules.ReportsCurrent {
+		return
+	}
+	last.Store(now.Unix())
+	docs, err := s.reportDocs(ctx, consumer)
+	slices.SortFunc(docs, func(a, b *reportDoc) int { return b.At.Compare(a.At) })
+	seen, ended := make(map[store.Settings]bool), 0
+	docs = slices.DeleteFunc(docs, func(d *reportDoc) bool {
+		settings := d.Settings
+		settings.Braking = false
+		known := seen[settings]
+		if seen[settings] = true; d.IsLast || d.Consumer.Name != consumer || d.Consumer.Shadow || d.Settings.Job != nil || !known || now.Sub(d.At) <= rules.ReportsCurrent {
+			return true
+		}
+		ended++
+		return ended <= endedKept
+	})
+	for some := range slices.Chunk(docs, thinnedAtOnce) {
+		if err == nil { // otherwise the next look goes on
+			err = s.change(ctx, "remove reports", func(e *edit) error {
+				for _, seen := range some {
+					if d, err := load[reportDoc](ctx, e, seen.key()); err != nil {
+						return err
+					} else if d != nil && d.At.Equal(seen.At) {
+						e.remove(d)
+					}
+				}
+				return nil
+			})
+		}
+	}
+}
 
 func (s *Store) reportDocs(ctx context.Context, consumer string) ([]*reportDoc, error) {
-	return all[reportDoc](ctx, s, allReports, reportsOf(consumer))
+	span := under("")
+	if consumer != "" {
+		span = under(rankOf(consumer))
+	}
+	return all[reportDoc](ctx, s, allReports, span)
 }
 
-// reports returns those of a consumer, or of all, without the copies. Of a crowd it may return a sample. everyProcess means that
-// no process may be left out that could be running.
-func (s *Store) reports(ctx context.Context, consumer string, everyProcess bool) (reports rules.Reports, err error) {
-	keys, err := s.reportKeys(ctx, reportsOf(consumer), everyProcess)
-	if len(keys) == 0 {
-		return nil, err
-	}
-	docs, err := decodedAll[reportDoc](s.table.Get(ctx, keys...))
-	slices.SortFunc(docs, newestFirst)
+// reports returns those of a consumer, or of all, without the copies.
+func (s *Store) reports(ctx context.Context, consumer string) (reports rules.Reports, err error) {
+	docs, err := s.reportDocs(ctx, consumer)
+	slices.SortFunc(docs, func(a, b *reportDoc) int { return b.At.Compare(a.At) })
 	seen := make(map[Key]bool)
 	for _, d := range docs {
 		if d.IsLast = false; !seen[d.key()] {
@@ -166,7 +173,7 @@ func (s *Store) Reports(ctx context.Context, limit int) ([]store.Reported, error
 // FindReports returns a set of reports; see [store.ReportFinder].
 func (s *Store) FindReports(ctx context.Context, consumer string, which store.ReportSet) (found []store.Reported, err error) {
 	err = s.do(ctx, "read reports", func() error {
-		reports, err := s.reports(ctx, consumer, which != store.ReportsDistinct)
+		reports, err := s.reports(ctx, consumer)
 		if err == nil {
 			found, err = reports.Find(consumer, which, s.now())
 		}
@@ -200,9 +207,6 @@ func (s *Store) changeSettings(ctx context.Context, doing string, docs []*report
 			if d != nil && d.At.Equal(seen.At) {
 				change(&d.Settings)
 				e.put(d)
-				if d.revision&sampling != 0 {
-					e.markSampling()
-				}
 			}
 			return err
 		})
@@ -245,7 +249,7 @@ func (s *Store) Overview(ctx context.Context) (view store.Overview, err error) {
 		if err != nil {
 			return err
 		}
-		reports, err := s.reports(ctx, "", false)
+		reports, err := s.reports(ctx, "")
 		view.Consumers = notNil(rules.Mapped(consumers, func(d *consumerDoc) store.ConsumerState { return d.at(view.Now).State(reports) }))
 		rules.SortConsumers(view.Consumers)
 		if err == nil {
