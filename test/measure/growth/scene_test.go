@@ -172,6 +172,7 @@ func (s scene) claims(ctx context.Context) {
 	strict := newClaim(time.Now().Add(-postgres.RingMaxAge))
 	strict.Isolation = sql.LevelSerializable
 	s.handle(ctx, strict, nil)
+	s.handle(ctx, newClaim(time.Time{}), func(ctx context.Context) { must2(s.st.PeekClaim(ctx, newClaim(time.Time{}))) })
 	must2(s.st.AppliedVersion(ctx, entity))
 	check(s.st.NoteStale(ctx, store.Claim{Entity: entity, Version: 1}))
 	for _, dry := range []bool{true, false} {
