@@ -221,6 +221,9 @@ type Settings struct {
 	// deferred messages on a former topic, and to take a version from another field. Give such versions a new name, as in
 	// once:"version=account2". If only the name of a member has changed, its tag says so, as in once:"key,was=order_id".
 	KeysMayChange bool
+	// Beside names consumers of other services that handle the same types of this topic, and that this one does not replace. While such
+	// a service is down, Run can't tell a second consumer from a renamed one, and refuses it. The setting allows nothing else, and can stay.
+	Beside []string
 	// AnswerTopic is where the commands of a saga are answered if they name no topic, as those from release e0af4f26 and earlier.
 	// Defaults to none, and [HandleCommand] then makes dead letters of them.
 	AnswerTopic string

@@ -20,6 +20,8 @@ type Start struct {
 	Lenient bool
 	// Accepts means that its program accepts changes that it would otherwise be refused for.
 	Accepts bool
+	// Beside names the consumers of other services that it does not replace, by the word of its program.
+	Beside []string
 	// HasRun means that the consumer is known to have had a message, and Waiting that it has deferred ones.
 	HasRun, Waiting bool
 	// Leaves are those of its types.

@@ -1,6 +1,7 @@
 package contract
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -20,6 +21,8 @@ type Neighbour struct {
 	HasRun bool
 	// Next has the terms with which the same service starts it; nil if that service lacks it.
 	Next *Terms
+	// Rebuilt names the consumers of which it is a rebuild.
+	Rebuilt []string
 }
 
 // CompareTopic holds the types that a start gains against the other consumers of its topic, and adds what it finds to v.
@@ -29,7 +32,9 @@ func (c *Contract) CompareTopic(v *Verdict, name string, now Start, all []Neighb
 		if other.latest(now.ReadsAs) == nil {
 			continue
 		}
-		gained := slices.DeleteFunc(other.shares(now.Terms), func(typ shared) bool { return c.keeps(typ.as, now.Terms, now.At) })
+		gained := slices.DeleteFunc(other.shares(now.Terms), func(typ shared) bool {
+			return c.keeps(typ.as, now.Terms, now.At) || other.hasSuccessor(typ, now, all)
+		})
 		if len(gained) == 0 {
 			continue
 		}
@@ -42,17 +47,58 @@ func (c *Contract) CompareTopic(v *Verdict, name string, now Start, all []Neighb
 				moved = i
 			}
 		}
-		isNew := len(c.Deployments) == 0 && other.Next == nil && other.Retired.IsZero() && other.keeps(gained[0].theirs, now.Terms, now.At)
-		switch {
-		case isNew:
+		mayRunOn := func(typ shared) bool {
+			return other.Next == nil && other.Retired.IsZero() && other.keeps(typ.theirs, now.Terms, now.At)
+		}
+		switch isNew := len(c.Deployments) == 0 && mayRunOn(gained[0]); {
+		case isNew && (moved >= 0 || !other.isBeside(now)):
 			sure := moved >= 0 || other.HasRun && (now.Group == other.Last().Group || isSlip(name, other.Name))
-			v.object(now.Accepts || !sure, "is new, and has the topic and types of consumer %q, which this service lacks. If that was renamed, give it its name back: "+
-				"a new name has no claims, and handles again all that the topic holds. If it is meant to, Configure Rebuilds", other.Name)
+			v.object(now.Accepts || !sure, "is new, and has the topic and types of consumer %q, which this service lacks.%s If that was renamed, give it its name back: "+
+				"a new name has no claims, and handles again all that the topic holds. If it is meant to, Configure Rebuilds", other.Name, other.howToRunBeside(now))
 		case moved >= 0:
-			v.object(now.Accepts || !other.Retired.IsZero(), "takes over %s from consumer %q, whose claims it does not get. Messages that the topic still holds, or that "+
-				"return, would be handled again: leave the type with %[2]q, or first give this consumer a topic of its own", gained[moved], other.Name)
+			var otherWay string
+			if mayRunOn(gained[moved]) {
+				otherWay = other.howToRunBeside(now)
+			}
+			v.object(now.Accepts || !other.Retired.IsZero(), "takes over %s from consumer %q, whose claims it does not get.%s Messages that the topic still holds, or that "+
+				"return, would be handled again: leave the type with %[2]q, or first give this consumer a topic of its own", gained[moved], other.Name, otherWay)
 		}
 	}
+}
+
+// isBeside reports whether a start says that it runs beside a neighbour. Two consumers of one group would each get only some messages.
+func (n Neighbour) isBeside(now Start) bool {
+	return slices.Contains(now.Beside, n.Name) && !n.hasGroupOf(now)
+}
+
+func (n Neighbour) hasGroupOf(now Start) bool { return now.Group != "" && now.Group == n.Last().Group }
+
+// howToRunBeside returns a sentence for a refusal, with a space before it.
+func (n Neighbour) howToRunBeside(now Start) string {
+	switch {
+	case n.hasGroupOf(now):
+		return " If both are to run, each needs a Group of its own."
+	case n.isBeside(now):
+		return ""
+	}
+	return fmt.Sprintf(" If both are to run, Configure Beside: []string{%q}.", n.Name)
+}
+
+// hasSuccessor reports whether a type has passed from a neighbour to a third consumer, which goes on handling it. A start is held
+// against that one instead.
+func (n Neighbour) hasSuccessor(typ shared, now Start, all []Neighbour) bool {
+	if n.Next != nil && n.Next.takes(typ.theirs, now.Terms) {
+		return false
+	}
+	return slices.ContainsFunc(all, func(third Neighbour) bool {
+		switch {
+		case !slices.Contains(third.Rebuilt, n.Name) && !slices.Contains(third.Took, Move(n.Name, typ.theirs)):
+			return false
+		case third.Next != nil:
+			return third.Next.takes(typ.as, now.Terms)
+		}
+		return slices.ContainsFunc(third.Deployments, func(d Deployment) bool { return d.IsUp(now.At) && d.takes(typ.as, now.Terms) })
+	})
 }
 
 // Move names a type that has left a consumer.
@@ -124,7 +170,7 @@ func (n Neighbour) hasLeft(typ shared, name string, now Start, all []Neighbour) 
 		return !n.Next.takes(typ.theirs, now.Terms)
 	case !n.keeps(typ.theirs, now.Terms, now.At):
 		return true
-	case isSeries(name, n.Name), n.wasPreview(typ.theirs, now, all):
+	case n.isBeside(now), isSeries(name, n.Name), n.wasPreview(typ.theirs, now, all):
 		return false
 	}
 	inService := func(with string) bool {

@@ -31,6 +31,14 @@ func (s *scene) stop() { s.billing.Stop(s.billing.Last().Terms, noon) }
 
 func (s *scene) dropInService() { s.billing.Next = new(handling("billing", "Placed")) }
 
+// succeed stops billing, and gives the service another consumer of its types.
+func (s *scene) succeed() *contract.Neighbour {
+	s.stop()
+	terms := handling("invoicing", "Placed", "Returned")
+	s.others = []contract.Neighbour{{Contract: running(terms), Name: "invoicing", Next: &terms}}
+	return &s.others[0]
+}
+
 func (s *scene) verdict() (v contract.Verdict) {
 	s.own.CompareTopic(&v, s.name, s.now, append(s.others, s.billing))
 	return v
@@ -85,15 +93,22 @@ func TestCompareTopic_RefusesATypeThatComesToOtherClaims(t *testing.T) {
 func TestCompareTopic_LetsStartWhatDoesNoHarm(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*scene){
-		"a second reaction in the service": func(s *scene) { s.billing.Next = new(handling("billing", "Placed", "Returned")) },
-		"one in another service":           func(*scene) {},
-		"one beside an earlier release":    func(s *scene) { s.billing.Contract = signed(handling("billing", "Placed", "Returned")) },
-		"a type that has had no message":   func(s *scene) { s.dropInService(); s.billing.Had = []string{"Placed"} },
-		"another topic":                    func(s *scene) { s.dropInService(); s.now.Topic = "returns" },
-		"a type that it has already":       func(s *scene) { s.dropInService(); s.own = running(handling("refunds", "Returned", "Canceled")) },
-		"a rollback":                       func(s *scene) { s.dropInService(); s.own = running(s.now.Terms, handling("refunds", "Canceled")) },
-		"the type of a retired consumer":   func(s *scene) { s.billing.Retire(noon) },
-		"the consumer of the next pod":     func(s *scene) { s.stop(); s.name, s.billing.Name = "cache-7d9f8-xk2pq", "cache-5c6b4-mm9zt" },
+		"a second reaction in the service":  func(s *scene) { s.billing.Next = new(handling("billing", "Placed", "Returned")) },
+		"one in another service":            func(*scene) {},
+		"one beside an earlier release":     func(s *scene) { s.billing.Contract = signed(handling("billing", "Placed", "Returned")) },
+		"a type that has had no message":    func(s *scene) { s.dropInService(); s.billing.Had = []string{"Placed"} },
+		"another topic":                     func(s *scene) { s.dropInService(); s.now.Topic = "returns" },
+		"a type that it has already":        func(s *scene) { s.dropInService(); s.own = running(handling("refunds", "Returned", "Canceled")) },
+		"a rollback":                        func(s *scene) { s.dropInService(); s.own = running(s.now.Terms, handling("refunds", "Canceled")) },
+		"the type of a retired consumer":    func(s *scene) { s.billing.Retire(noon) },
+		"the consumer of the next pod":      func(s *scene) { s.stop(); s.name, s.billing.Name = "cache-7d9f8-xk2pq", "cache-5c6b4-mm9zt" },
+		"one beside a service that is down": func(s *scene) { s.stop(); s.now.Beside = []string{"billing"} },
+		"a new type beside a service that is down": func(s *scene) {
+			s.stop()
+			s.own, s.now.Beside = running(handling("refunds", "Canceled")), []string{"billing"}
+		},
+		"the type of one that a rebuild has replaced": func(s *scene) { s.succeed().Rebuilt = []string{"billing"} },
+		"the type of one that was renamed before":     func(s *scene) { s.succeed().Took = []string{contract.Move("billing", "Returned")} },
 		"the type of a preview, beside the consumer that it copied": func(s *scene) {
 			s.stop()
 			older := running(handling("paying", "Returned"))
@@ -104,6 +119,22 @@ func TestCompareTopic_LetsStartWhatDoesNoHarm(t *testing.T) {
 		s := newScene()
 		change(s)
 		require.Empty(t, s.verdict().Refusals, name)
+	}
+}
+
+func TestCompareTopic_BesideAllowsNothingElse(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*scene){
+		"a move in one service":   (*scene).dropInService,
+		"a move in two steps":     func(s *scene) { s.stop(); s.billing.Sign(handling("billing", "Placed")).See(noon) },
+		"the other's group":       func(s *scene) { s.now.Group = "billing" },
+		"a rename of a third one": func(s *scene) { s.stop(); s.billing.Name = "paying" },
+	} {
+		s := newScene()
+		s.now.Beside = []string{"billing"}
+		change(s)
+		require.Len(t, s.verdict().Refusals, 1, name)
+		require.NotContains(t, s.verdict().Refusals[0].Error(), `Beside: []string{"billing"}`, name)
 	}
 }
 

@@ -69,6 +69,23 @@ func TestContract_RefusesAMistypedNameOrTopic(t *testing.T) {
 	require.Contains(t, b.log.String(), "If this one replaces it")
 }
 
+func TestContract_ASecondServiceStartsWhileTheFirstIsDown(t *testing.T) {
+	b := setup(t)
+	first := b.deploy(reads[OrderPlaced]("auditing"))
+	send(first, "orders", OrderPlaced{"o1", 1})
+	first.await("auditing claimed", 1)
+	require.NoError(t, first.stop())
+	require.ErrorContains(t, b.refusalOf(billsOrders), `Configure Beside: []string{"auditing"}`)
+
+	beside := func(s *oncebox.Service[pgx.Tx]) {
+		s.Configure(func(c *oncebox.Settings) { c.Beside = []string{"auditing"} })
+	}
+	second := b.deploy(billsOrders, beside)
+	hasRun(second)
+	moved := func(s *oncebox.Service[pgx.Tx]) { oncebox.Handle(s, "billing", "sales", notePlaced) }
+	require.ErrorContains(t, b.refusalOf(moved, beside), `now reads "sales"`, "the setting allows nothing else")
+}
+
 // reads adds a consumer of "orders" that does nothing with a T.
 func reads[T any](consumer string) wiring {
 	return func(s *oncebox.Service[pgx.Tx]) { oncebox.Handle(s, consumer, "orders", nothing[T]) }

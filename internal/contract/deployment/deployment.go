@@ -51,9 +51,10 @@ type Consumer struct {
 	Leaves payload.Leaves
 	// Dispatcher is nil unless it has typed handlers of the service's.
 	Dispatcher *msgtype.Dispatcher
-	// Reading and KeysMayChange are as in oncebox.Settings.
+	// Reading, KeysMayChange and Beside are as in oncebox.Settings.
 	Reading       contract.Reading
 	KeysMayChange bool
+	Beside        []string
 	// Observes means that its claims are separate, so that it signs no terms. Defers means that it reads deferred messages.
 	Observes, Defers bool
 	// UnlessLenient is a mistake that release a31056e4 has let pass, or nil.

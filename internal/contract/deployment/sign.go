@@ -25,7 +25,7 @@ func (r *Deployment) compare(ctx context.Context, all contracts, d *Consumer, no
 	name := d.Name
 	own := all.of(name)
 	began, err := all.readingOf(ctx, r.Store, name)
-	start := contract.Start{Terms: d.Terms, At: now, Lenient: d.rules(began) == contract.Lenient, Accepts: d.KeysMayChange, Leaves: d.Leaves}
+	start := contract.Start{Terms: d.Terms, At: now, Lenient: d.rules(began) == contract.Lenient, Accepts: d.KeysMayChange, Beside: d.Beside, Leaves: d.Leaves}
 	_, start.HasRun = all.reports[name]
 	if reader := r.Store.DeferralReader; reader != nil && err == nil && own.Last() != nil && !own.IsLast(d.Terms) {
 		var deferrals []store.Deferrals
@@ -59,6 +59,9 @@ func (r *Deployment) neighbours(all contracts, name string) (others []contract.N
 		_, one.HasRun = all.reports[other]
 		if own := r.named(other); own != nil {
 			one.Next = &own.Terms
+		}
+		if began := all.outsets[other]; began != nil && began.Lineage != nil {
+			one.Rebuilt = began.Lineage.Earlier
 		}
 		if last, observes := all.observers[other]; observes && one.Last() == nil && one.Next != nil { // its handlers have run too
 			one.Contract, one.HasRun = new(contract.Contract), true

@@ -32,6 +32,7 @@ var wholeForms = []*option{
 	whole("service-handle-all-sorted", 4, form{routes: billing}, handler{consumer: "billing", book: "billing", takesAll: true, sorts: true}),
 	whole("service-start-now", 2, form{routes: billing, skipsBacklog: true}, handler{consumer: "billing", book: "billing", outset: func(c *oncebox.Settings) { c.StartNow = true }}),
 	whole("service-start-at", 2, form{routes: billing}, handler{consumer: "billing", book: "billing", outset: func(c *oncebox.Settings) { c.StartAt = time.Unix(0, 0) }}),
+	whole("service-beside", 1, form{routes: billing}, handler{consumer: "billing", book: "billing", outset: func(c *oncebox.Settings) { c.Beside = []string{"auditing"} }}),
 	// It is rare because it waits 5 s at its start.
 	whole("service-rebuild", 1, form{routes: billing}, handler{consumer: "billing", book: "billing", outset: rebuilds}),
 	whole("service-republish", 2, form{routes: billing}, handler{consumer: "billing", book: "billing", outset: func(c *oncebox.Settings) { rebuilds(c); c.Republish = true }}),
