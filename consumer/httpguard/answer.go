@@ -3,10 +3,12 @@ package httpguard
 import (
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
 	"slices"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -32,17 +34,35 @@ func (m *recording) finish() {
 // answer returns the response to store: the status, the body, and the headers that the handler set. A header without
 // values is among them, since it keeps the server from adding its own.
 func (m *recording) answer(omitted map[string]bool) store.Answer {
-	if m.dropped != nil {
-		m.dropped.Write(m.held)
-		return store.Answer{Code: m.code, Omitted: store.OmittedSize, Digest: m.dropped.Sum(nil)}
-	}
 	kept := make(http.Header, len(m.final))
 	for name, values := range storable(m.final, omitted) {
 		if before, set := m.before[name]; !set || !slices.Equal(values, before) {
 			kept[name] = values
 		}
 	}
+	if m.dropped != nil {
+		m.dropped.Write(m.held)
+		return store.Answer{Code: m.code, Header: kept, Omitted: store.OmittedSize, Digest: m.dropped.Sum(nil)}
+	}
 	return store.Answer{Code: m.code, Header: kept, Body: m.held}
+}
+
+// keepingHeaders is for an answer of more than limit bytes, of which a store would keep only the status. In place of its body it
+// puts the problem that a retry gets, so that headers such as Location are stored too. Any other answer stays as it is.
+func keepingHeaders(answer store.Answer, limit int) store.Answer {
+	if answer.Omitted == "" && engine.AnswerBytes(answer) <= limit {
+		return answer
+	}
+	header := maps.Clone(http.Header(answer.Header))
+	maps.DeleteFunc(header, func(name string, _ []string) bool { return isAboutBody(name) })
+	if len(header) == 0 {
+		return answer
+	}
+	short := store.Answer{Code: answer.Code, Header: header, Body: notKept(answer.Code).render(header)}
+	if engine.AnswerBytes(short) > limit {
+		return answer
+	}
+	return short
 }
 
 // failed is the error for an unsuccessful status.

@@ -1,6 +1,7 @@
 package httpguard
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -144,14 +145,18 @@ func (g *Guard) record(into *recording, next http.Handler, r *http.Request) (sto
 	if into.finish(); into.stopped() {
 		return into.answer(g.omitted), errStopped
 	}
-	return into.answer(g.omitted), g.meaningOf(into)
+	answer, meaning := into.answer(g.omitted), g.meaningOf(into)
+	if meaning != nil && answer.Code < http.StatusBadRequest { // without its body it would pass for a success
+		return answer, meaning
+	}
+	return keepingHeaders(answer, g.leased.MaxAnswerBytes()), meaning
 }
 
 // intent is a request's key and fingerprint.
 type intent struct {
 	consumer.Request
 	// former is the fingerprint that earlier releases stored for it, if that differs. They ignored Config.Fields in a
-	// body above dedup.MaxJSONBytes.
+	// body above dedup.MaxJSONBytes, and compared forms byte for byte.
 	former dedup.Fingerprint
 	// large means that its body exceeds largeBody.
 	large bool
@@ -170,10 +175,11 @@ func (g *Guard) read(r *http.Request) (request intent, refused *problem) {
 		return request, g.problemOf(dedup.RetryAfter(store.ErrFlooded, time.Minute))
 	}
 	var err error
-	if request.Fingerprint, err = g.fingerprint(r, body, len(body)); err != nil {
+	sorted := sortedForm(r, body)
+	if request.Fingerprint, err = g.fingerprint(r, sorted, len(body)); err != nil {
 		return request, g.problemOf(err)
 	}
-	if len(body) > dedup.MaxJSONBytes && len(g.config.Fields) > 0 {
+	if len(body) > dedup.MaxJSONBytes && len(g.config.Fields) > 0 || !bytes.Equal(sorted, body) {
 		if former, err := g.fingerprint(r, body, dedup.MaxJSONBytes); err == nil && !former.Equal(request.Fingerprint) {
 			request.former = former
 		}

@@ -41,6 +41,16 @@ func storable(header http.Header, omitted map[string]bool) iter.Seq2[string, []s
 	}
 }
 
+// isAboutBody reports whether a header or trailer would be wrong for another body.
+func isAboutBody(name string) bool {
+	switch http.CanonicalHeaderKey(name) {
+	case "Content-Type", "Content-Length", "Content-Encoding", "Content-Language", "Content-Range", "Content-Disposition",
+		"Content-Digest", "Repr-Digest", "Digest", "Content-Md5", "Cache-Control", "Trailer":
+		return true
+	}
+	return strings.HasPrefix(name, http.TrailerPrefix)
+}
+
 // namesIn yields the canonical names in the values of a header such as Trailer.
 func namesIn(values []string) iter.Seq[string] {
 	return func(yield func(string) bool) {

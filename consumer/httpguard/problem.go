@@ -36,15 +36,24 @@ func (p *problem) after(wait time.Duration) *problem {
 }
 
 func (p *problem) write(w http.ResponseWriter) {
-	header := w.Header()
+	body := p.render(w.Header())
+	w.WriteHeader(p.Status)
+	_, _ = w.Write(body)
+}
+
+// render sets the problem's headers, and returns its body.
+func (p *problem) render(header http.Header) []byte {
 	header.Set("Content-Type", "application/problem+json")
 	header.Set("Cache-Control", "no-store")
 	if p.wait > 0 {
 		header.Set("Retry-After", strconv.Itoa(int((p.wait+time.Second-1)/time.Second)))
 	}
 	body, _ := json.Marshal(p) // texts and a number: can't fail
-	w.WriteHeader(p.Status)
-	_, _ = w.Write(append(body, '\n'))
+	return append(body, '\n')
+}
+
+func notKept(status int) *problem {
+	return refuse(status, "answer_not_kept", "This request is done, with this status. The rest of its answer was not kept.")
 }
 
 // comeBack is the Retry-After while the store is unavailable.

@@ -6,8 +6,10 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -127,6 +129,29 @@ func TestMiddleware_ALargeAnswerIsDeliveredAndItsCodeIsKept(t *testing.T) {
 	require.Equal(t, http.StatusCreated, answer.StatusCode)
 	require.Equal(t, "true", answer.Header.Get("Idempotent-Replayed"))
 	require.Contains(t, string(body), `"answer_not_kept"`)
+}
+
+func TestMiddleware_ALargeAnswerKeepsTheHeadersThatAreNotAboutItsBody(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{consumer.DefaultAnswerBytes, 2 << 20} { // the first is too large only with its header
+		b := setup(t, nil)
+		create := func(w http.ResponseWriter, _ *http.Request) {
+			maps.Copy(w.Header(), http.Header{
+				"Location": {"/charges/17"}, "Etag": {`"1"`}, "Set-Cookie": {"a=b"},
+				"Content-Encoding": {"gzip"}, "Content-Length": {strconv.Itoa(size)}, "content-type": {"image/png"},
+			})
+			w.WriteHeader(http.StatusCreated)
+			_, _ = w.Write(make([]byte, size))
+		}
+		require.Equal(t, size, b.send(order(key, nil), create).Body.Len())
+		for _, again := range []*httptest.ResponseRecorder{b.send(order(key, nil), b.charge), b.look(key, "ada")} {
+			refused(t, again, http.StatusCreated, "answer_not_kept")
+			require.Equal(t, http.Header{
+				"Location": {"/charges/17"}, "Etag": {`"1"`},
+				"Content-Type": {"application/problem+json"}, "Cache-Control": {"no-store"}, "Idempotent-Replayed": {"true"},
+			}, again.Header())
+		}
+	}
 }
 
 func TestMiddleware_ALargeAnswerThatIsNotRecordedNeverComesWhole(t *testing.T) {

@@ -28,8 +28,7 @@ func (g *Guard) replay(w http.ResponseWriter, answer store.Answer, err error) *p
 		if err != nil && answer.Code < http.StatusBadRequest { // only its body said that it had failed
 			answer.Code = 0
 		}
-		refuse(cmp.Or(answer.Code, status), "answer_not_kept",
-			"This request is done, with this status. The rest of its answer was not kept.").write(w)
+		notKept(cmp.Or(answer.Code, status)).write(w)
 		return nil
 	}
 	maps.Insert(header, storable(answer.Header, g.omitted)) // it may have been stored under other rules

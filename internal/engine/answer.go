@@ -32,7 +32,7 @@ const (
 
 // keep returns the form in which answer is stored.
 func (c AnswerConfig) keep(answer store.Answer, claim dedup.ClaimID) (store.Answer, error) {
-	switch size := answerBytes(answer); {
+	switch size := AnswerBytes(answer); {
 	case c.Policy == KeepNothing:
 		return store.Answer{Omitted: store.OmittedByPolicy}, nil
 	case c.Policy == KeepCode, answer.Omitted != "":
@@ -57,7 +57,8 @@ func orPolicy(omitted store.Omission) store.Omission {
 	return omitted
 }
 
-func answerBytes(answer store.Answer) int {
+// AnswerBytes returns the size that [AnswerConfig].MaxBytes limits.
+func AnswerBytes(answer store.Answer) int {
 	size := len(answer.Body)
 	for name, values := range answer.Header {
 		for _, value := range values {
