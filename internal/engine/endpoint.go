@@ -289,7 +289,7 @@ func (n *Endpoint) handleIn(ctx, inside context.Context, x *exchange, unit store
 		return store.ErrConflict
 	case final && x.repeats: // it says nothing about the leased run before it
 		return x.park(failure)
-	case final && x.hasKey() && !unseen:
+	case final && x.hasKey() && !unseen && !errors.Is(fault, unavailable.ErrRaised):
 		x.refusal = failure
 		return errRefused
 	}

@@ -22,6 +22,16 @@ var ErrFull = errors.New("the server is full")
 // ErrUnseen means that a handler's statement has failed, and the store can't see whether an outage was the cause.
 var ErrUnseen = errors.New("a statement has failed, and the driver does not show why")
 
+// ErrRaised means that a function of the database has refused a handler's statement, with the code of an outage.
+var ErrRaised = errors.New("a function has raised an error that may pass")
+
+// Raise is the routine that Postgres names in an error which a function has raised itself; see pl_exec.c. A bare RAISE, which
+// passes on a caught error, keeps the routine of that.
+const Raise = "exec_stmt_raise"
+
+// IsAboutRights reports whether a SQLSTATE is that of a missing grant or a refused login.
+func IsAboutRights(state string) bool { return state == "42501" || strings.HasPrefix(state, "28") }
+
 // Is reports whether a handler failed because any server that it uses is unavailable or refuses all
 // requests. (The store classifies its own errors.) It recognizes clients by their errors' methods and
 // texts, without importing them. An error about the message's data is the message's fault.
@@ -112,6 +122,8 @@ func ofPostgres(refusal error, state string) bool {
 		switch routine := fields.FieldByName("Routine"); {
 		case !routine.IsValid():
 		case routine.String() == "ExecWithCheckOptions": // a policy rejects this row
+			return false
+		case routine.String() == Raise && IsAboutRights(state): // a function refuses this caller
 			return false
 		case state == "08P01" && routine.String() != "" && fields.FieldByName("Severity").String() != "FATAL": // a NUL, or too few arguments
 			return false

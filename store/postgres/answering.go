@@ -229,10 +229,18 @@ func handlersFault(level sql.IsolationLevel, err error) error {
 func isTrouble(err error) bool {
 	state := db.SQLState(err)
 	return db.Classify(err) == dedup.ClassInfrastructure || strings.HasPrefix(state, "57") || strings.HasPrefix(state, "XX") ||
+		db.Raised(err) && unavailable.IsAboutRights(state) || // as a 403 may
 		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 
-func asTrouble(err error) error { return asConflict(fmt.Errorf("%w: %w", store.ErrUnavailable, err)) }
+// asTrouble leaves the answer to the handler if a function has raised the error: it may do so on every try.
+func asTrouble(err error) error {
+	trouble := asConflict(fmt.Errorf("%w: %w", store.ErrUnavailable, err))
+	if db.Raised(err) && !errors.Is(trouble, store.ErrConflict) {
+		return fmt.Errorf("%w (SQLSTATE %s)", unavailable.ErrRaised, db.SQLState(err))
+	}
+	return trouble
+}
 
 // troubles keeps the first failure that was not a request's fault, also one in a savepoint. The handler of a message would
 // return it. The methods do nothing on nil, and their caller holds the mutex of the transaction.
@@ -248,7 +256,7 @@ func (t *troubles) note(err error) {
 	if t == nil || err == nil {
 		return
 	}
-	if t.lostLock = t.lostLock || lostLock(err); t.first == nil && isTrouble(err) {
+	if t.lostLock = t.lostLock || lostLock(err); (t.first == nil || db.Raised(t.first) && !db.Raised(err)) && isTrouble(err) {
 		t.first = err
 	}
 }

@@ -190,6 +190,7 @@ func TestFault_WhatTheMessageBringsIsItsOwn(t *testing.T) {
 	}
 	for name, handler := range map[string]func(context.Context) error{
 		"a row that a policy refuses":   exec(`INSERT INTO ` + schema + `.tenant VALUES (2)`),
+		"a function that refuses":       exec(`DO $$BEGIN RAISE insufficient_privilege; END$$`),
 		"a statement that takes long":   exec(`SET LOCAL statement_timeout = '10ms'; SELECT pg_sleep(60)`),
 		"a value that is none":          exec(`SELECT 'x'::integer`),
 		"the same effect a second time": exec(`INSERT INTO ` + schema + `.effect VALUES ('twice'), ('twice')`),

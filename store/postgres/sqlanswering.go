@@ -68,7 +68,7 @@ func (u *sqlUnit) failure(ctx context.Context) error {
 		return u.unseenFailure(ctx)
 	case !isTrouble(&last.PgError):
 		return handlersFault(u.level, &last.PgError)
-	case last.Code == db.InsufficientPrivilege: // the handler may have taken a tenant's role, which is meant to lack rights
+	case last.Code == db.InsufficientPrivilege && !db.Raised(&last.PgError): // the handler may have taken a tenant's role, which is meant to lack rights
 		return unavailable.ErrUnseen
 	}
 	return asTrouble(&last.PgError)

@@ -194,6 +194,19 @@ func TestEndpoint_StoresNoAnswerThatPassingTroubleHasCaused(t *testing.T) {
 	}, "pgx", "sql", "pq")
 }
 
+func TestEndpoint_SendsTheHandlersAnswerToWhatAFunctionRaises(t *testing.T) {
+	t.Parallel()
+	onDrivers(t, func(t *testing.T, b *bed) {
+		guard := b.guard()
+		for i, state := range []string{"42501", "28000", "53400", "55P03", "P0001"} {
+			for range 2 {
+				b.post(guard.Handler(b.handler(func(ctx context.Context) int { return blaming(raise(ctx, state)) })), i+1, refused)
+			}
+			require.Zero(t, b.rows(i+1))
+		}
+	}, "pgx", "sql", "pq")
+}
+
 func TestEndpoint_LogsWhyItsRequestHasFailed(t *testing.T) {
 	t.Parallel()
 	onDrivers(t, func(t *testing.T, b *bed) {

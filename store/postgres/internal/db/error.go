@@ -83,7 +83,7 @@ func Classify(err error) dedup.Class {
 		return dedup.ClassTransient
 	case errors.Is(err, ErrTogether), errors.Is(err, store.ErrUnavailable), errors.Is(err, store.ErrUnknownOutcome), errors.Is(err, store.ErrConflict), notConnected(err):
 		return dedup.ClassInfrastructure
-	case unavailable.Postgres.Stop(unavailable.Transaction, SQLState(err)) && !refusedRow(err) && !malformed(err), voidPlan(err):
+	case unavailable.Postgres.Stop(unavailable.Transaction, SQLState(err)) && !refusedRow(err) && !refusedCaller(err) && !malformed(err), voidPlan(err):
 		return dedup.ClassInfrastructure
 	}
 	return class
@@ -109,6 +109,12 @@ func LostEarly(err error) bool {
 // refusedRow reports whether a row security policy refused a write. That has the SQLSTATE of a missing
 // grant, but is the row's fault.
 func refusedRow(err error) bool { return raisedBy(err, InsufficientPrivilege, "ExecWithCheckOptions") }
+
+// refusedCaller reports whether a function has refused with the SQLSTATE of a missing grant or a wrong login.
+func refusedCaller(err error) bool { return Raised(err) && unavailable.IsAboutRights(SQLState(err)) }
+
+// Raised reports whether err comes from a RAISE of PL/pgSQL, which may choose any SQLSTATE.
+func Raised(err error) bool { return raisedBy(err, SQLState(err), unavailable.Raise) }
 
 // malformed reports whether Postgres could not read a statement, as with a NUL in its text or too few arguments. That has
 // the SQLSTATE of PgBouncer's own errors, but those name no routine, and they end the session.
