@@ -165,3 +165,39 @@ func TestOverview_DoesNotReadTheReportsOfAllInstancesThatHaveEnded(t *testing.T)
 	})
 	require.Less(t, read, 50)
 }
+
+func TestOverview_CostsLittleRightAfterABurstOfInstances(t *testing.T) {
+	t.Parallel()
+	observer := billing
+	observer.Shadow = true
+	for name, report := range map[string]store.Report{
+		"a consumer":  {Consumer: billing},
+		"an observer": {Consumer: observer},
+		"a job":       {Consumer: billing, Settings: store.Settings{Job: &store.JobReport{Schedule: "@daily"}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := open(t, dynamodb.Config{})
+			for i := range byte(80) {
+				sent := report
+				sent.Process, sent.Clock, sent.Stamp = [16]byte{i + 1}, time.Now(), time.Now()
+				switch i {
+				case 3:
+					sent.Stamp = sent.Stamp.Add(-5 * time.Hour)
+				case 7:
+					sent.Settings.Types = "of another deployment"
+				}
+				require.NoError(t, b.ReportConsumer(t.Context(), sent))
+			}
+			_, read := b.cost(func() {
+				view, err := b.Overview(t.Context())
+				require.NoError(t, err)
+				require.Equal(t, 5*time.Hour, view.Consumers[0].Behind.Round(time.Hour))
+			})
+			require.Less(t, read, 50)
+			deployments, err := b.FindReports(t.Context(), "", store.ReportsDistinct)
+			require.NoError(t, err)
+			require.Len(t, deployments, 2)
+		})
+	}
+}

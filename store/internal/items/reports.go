@@ -56,7 +56,7 @@ func (d *reportDoc) fields(c *codec) {
 type usage struct {
 	units, unused atomic.Int64
 	told          atomic.Bool
-	thinned       atomic.Int64 // when this process has last looked for needless reports, in Unix seconds
+	thinned       atomic.Pointer[thinning]
 }
 
 func (s *Store) usageOf(consumer string) *usage {
@@ -91,39 +91,35 @@ func (s *Store) ReportConsumer(ctx context.Context, told store.Report) error {
 		return err
 	})
 	if err == nil {
-		s.thinReports(ctx, told.Consumer.Name)
+		s.thinReports(ctx, told)
 	}
 	return err
 }
 
 const (
-	// endedKept is how many reports of ended processes a consumer keeps, beside one for each of its settings.
-	endedKept = 16
+	// newestKept is how many of its latest reports a consumer keeps, whatever they say.
+	newestKept = 32
 	// thinnedAtOnce fits into one write.
 	thinnedAtOnce = 25
 )
 
-// thinReports removes reports of ended processes that say nothing new, since each look reads them all. A function may run in hundreds
-// of instances a day. A process does so with its first report, and then now and then.
-func (s *Store) thinReports(ctx context.Context, consumer string) {
-	now, last := s.now(), &s.usageOf(consumer).thinned
-	if now.Sub(time.Unix(last.Load(), 0)) < rules.ReportsCurrent {
+// thinning is when a process has last looked for needless reports.
+type thinning struct {
+	process [16]byte
+	at      time.Time
+}
+
+// thinReports removes older reports that say nothing new, since each look reads them all. A function may run in hundreds of instances
+// at once, and none of them says when it ends. A process does so with its first report, and then now and then. One whose report is
+// removed while it runs soon sends the next.
+func (s *Store) thinReports(ctx context.Context, told store.Report) {
+	now, thinned := s.now(), &s.usageOf(told.Consumer.Name).thinned
+	if last := thinned.Load(); last != nil && last.process == told.Process && now.Sub(last.at) < rules.ReportsCurrent {
 		return
 	}
-	last.Store(now.Unix())
-	docs, err := s.reportDocs(ctx, consumer)
-	slices.SortFunc(docs, func(a, b *reportDoc) int { return b.At.Compare(a.At) })
-	seen, ended := make(map[store.Settings]bool), 0
-	docs = slices.DeleteFunc(docs, func(d *reportDoc) bool {
-		settings := d.Settings
-		settings.Braking = false
-		known := seen[settings]
-		if seen[settings] = true; d.IsLast || d.Consumer.Name != consumer || d.Consumer.Shadow || d.Settings.Job != nil || !known || now.Sub(d.At) <= rules.ReportsCurrent {
-			return true
-		}
-		ended++
-		return ended <= endedKept
-	})
+	thinned.Store(&thinning{told.Process, now})
+	docs, err := s.reportDocs(ctx, told.Consumer.Name)
+	docs = needless(slices.DeleteFunc(docs, func(d *reportDoc) bool { return d.IsLast || rules.NameOf(d.Consumer) != rules.NameOf(told.Consumer) }))
 	for some := range slices.Chunk(docs, thinnedAtOnce) {
 		if err == nil { // otherwise the next look goes on
 			err = s.change(ctx, "remove reports", func(e *edit) error {
@@ -138,6 +134,42 @@ func (s *Store) thinReports(ctx context.Context, consumer string) {
 			})
 		}
 	}
+}
+
+// needless returns those of a consumer's reports that no reader misses. Beside the latest, readers need one for each of its
+// settings, the one that lags most, and the last run of a job.
+func needless(docs []*reportDoc) []*reportDoc {
+	if len(docs) <= newestKept {
+		return nil
+	}
+	slices.SortFunc(docs, func(a, b *reportDoc) int { return b.At.Compare(a.At) })
+	current := slices.DeleteFunc(slices.Clone(docs), func(d *reportDoc) bool { return docs[0].At.Sub(d.At) >= rules.ReportsCurrent })
+	needed := append(slices.Clone(docs[:newestKept]),
+		slices.MinFunc(current, func(a, b *reportDoc) int { return a.Progress.Compare(b.Progress) }),
+		slices.MaxFunc(current, func(a, b *reportDoc) int { return cmp.Compare(a.behind(), b.behind()) }),
+		slices.MaxFunc(docs, func(a, b *reportDoc) int { return a.lastRun().Compare(b.lastRun()) }))
+	seen := make(map[store.Settings]bool)
+	return slices.DeleteFunc(docs, func(d *reportDoc) bool {
+		settings := d.Settings
+		settings.Job, settings.Braking = nil, false
+		isFirst := !seen[settings]
+		seen[settings] = true
+		return isFirst || slices.Contains(needed, d)
+	})
+}
+
+func (d *reportDoc) behind() time.Duration {
+	if d.Stamp.IsZero() {
+		return 0
+	}
+	return d.At.Sub(d.Stamp)
+}
+
+func (d *reportDoc) lastRun() time.Time {
+	if d.Settings.Job == nil {
+		return time.Time{}
+	}
+	return d.Settings.Job.Last.Ended
 }
 
 func (s *Store) reportDocs(ctx context.Context, consumer string) ([]*reportDoc, error) {
