@@ -162,7 +162,9 @@ func (r *run) expectEvents() {
 		r.monitor.expect(one.name)
 	}
 	r.monitor.expect(r.performs...)
-	r.monitor.expect(r.others...)
+	for _, one := range r.others {
+		r.monitor.expect(one.name)
+	}
 }
 
 // defaultLookEvery is the shortest threshold of the rules.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/consumer"
@@ -23,7 +22,7 @@ func (s *Service[Tx]) Job(config jobs.Config) {
 	s.add(func() error {
 		config.Logger, config.Tracer = cmp.Or(config.Logger, s.config.Logger), cmp.Or(config.Tracer, s.config.Tracer)
 		config.OnEvent = both(s.monitor.consumer, config.OnEvent)
-		s.others = append(s.others, config.Name)
+		s.others = append(s.others, part{config.Name, "schedule"})
 		job, err := jobs.New(s.db.store, config)
 		if err == nil {
 			s.workers = append(s.workers, job.Run)
@@ -56,7 +55,7 @@ func (s *Service[Tx]) Webhook(config webhook.Config) http.Handler {
 	s.add(func() error {
 		config.Logger, config.Tracer = cmp.Or(config.Logger, s.config.Logger), cmp.Or(config.Tracer, s.config.Tracer)
 		config.OnEvent, config.OnAnswer = both(s.monitor.consumer, config.OnEvent), both(s.monitor.webhook, config.OnAnswer)
-		s.others = append(s.others, config.Name)
+		s.others = append(s.others, part{config.Name, "webhook"})
 		st, can := s.db.store.(webhook.Store)
 		if !can {
 			return mistake.Within(fmt.Sprintf("webhook %q", config.Name), lack{errNoOutbox.what, "an event commits with its claim, so use a store that has one"})
@@ -100,7 +99,7 @@ func (s *Service[Tx]) addGuard(what string, open func(consumer.LeasedStore, http
 	s.add(func() error {
 		config.Logger, config.Tracer = cmp.Or(config.Logger, s.config.Logger), cmp.Or(config.Tracer, s.config.Tracer)
 		config.OnEvent, config.OnAnswer = both(s.monitor.consumer, config.OnEvent), both(s.monitor.request, config.OnAnswer)
-		s.others = append(s.others, config.Name)
+		s.others = append(s.others, part{config.Name, "http"})
 		if what == "endpoint" {
 			s.levels[config.Name] = config.Isolation
 		}
@@ -152,20 +151,4 @@ func (s *Service[Tx]) Go(work func(ctx context.Context) error) {
 		s.workers = append(s.workers, work)
 		return nil
 	})
-}
-
-// namesakes reports names that two parts have. Each would take the other's keys for its own.
-func (c *core) namesakes() error {
-	names := slices.Concat(c.performs, c.others)
-	for _, one := range c.consumers {
-		names = append(names, one.name)
-	}
-	slices.Sort(names)
-	var wrong []error
-	for i, name := range names {
-		if name != "" && i > 0 && name == names[i-1] && (i == 1 || name != names[i-2]) {
-			wrong = append(wrong, fmt.Errorf("%q names two of the service's consumers, jobs, webhooks and guards, which would share their claims", name))
-		}
-	}
-	return errors.Join(wrong...)
 }

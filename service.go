@@ -101,9 +101,9 @@ type core struct {
 	wrong     []error
 	consumers []*subscriber
 	edits     []edit
-	hooks     *hooks                        // nil without processors of package cqrs, whose consumers are not known in advance
-	performs  []string                      // the names of performers
-	others    []string                      // those of jobs, webhooks and guards
+	hooks     *hooks   // nil without processors of package cqrs, whose consumers are not known in advance
+	performs  []string // the names of performers
+	others    []part
 	levels    map[string]sql.IsolationLevel // of the endpoints and jobs that have a transaction
 	sagas     []saga.Runnable
 	sagaFacts []sagaFacts // one for each of sagas
