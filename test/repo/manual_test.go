@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -58,6 +59,20 @@ func TestManual_EachPromiseHasARowOfTests(t *testing.T) {
 	made := promises("docs/guarantees.md", "\n## Crashes and outages", `(?m)^\* (?:\*\*)?(.+?)(?:\.\*\*|$)`)
 	require.NotEmpty(t, made)
 	require.Equal(t, made, promises("test/README.md", "\n## Other behaviour", `(?m)^\| ([^|]+) \|`))
+}
+
+// Run closes its ports at SIGTERM, and may then take 40 s.
+func TestManual_TheManifestServesOnUntilRequestsAreRoutedAway(t *testing.T) {
+	t.Parallel()
+	manifest := textsOf(t, ".yaml")["docs/operations/kubernetes/worker.yaml"]
+	seconds := func(pattern string) int {
+		number, err := strconv.Atoi(strings.Join(found(pattern, manifest), ","))
+		require.NoError(t, err, pattern)
+		return number
+	}
+	wait := seconds(`preStop:\s+sleep: \{seconds: (\d+)\}`)
+	require.Positive(t, wait)
+	require.GreaterOrEqual(t, seconds(`terminationGracePeriodSeconds: (\d+)`), wait+40)
 }
 
 func TestManual_EachConstructorHasAnExample(t *testing.T) {

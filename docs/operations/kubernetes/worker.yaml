@@ -18,9 +18,9 @@ spec:
       labels: {app: billing}
       annotations: {prometheus.io/scrape: "true", prometheus.io/port: "8080"}
     spec:
-      # Handlers may finish for 10 s (ShutdownGrace), subscribers wait for their acks for 25 s, and
+      # After preStop, handlers may finish for 10 s (ShutdownGrace), subscribers wait for their acks for 25 s, and
       # Watermill's router for 30 s. Killing the process earlier causes redeliveries.
-      terminationGracePeriodSeconds: 40
+      terminationGracePeriodSeconds: 50
       containers:
         - name: billing
           image: registry.example.com/billing:1.0
@@ -33,6 +33,11 @@ spec:
             - name: ONCEBOX_ANSWER_KEYS # only where answers are stored and encrypted
               valueFrom:
                 secretKeyRef: {name: billing-answer-keys, key: keyset, optional: true}
+          # Requests still reach a pod for some seconds after it is deleted, and SIGTERM closes its ports.
+          # Before Kubernetes 1.30, write: exec: {command: [sleep, "10"]}
+          lifecycle:
+            preStop:
+              sleep: {seconds: 10}
           # Checks the process only, not the database: restarting every process
           # during a database outage would not help.
           livenessProbe:
