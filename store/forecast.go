@@ -181,6 +181,8 @@ func (s Standing) Prospect(letter StoredLetter) (Prospect, time.Time) {
 		return AlreadyDone, time.Time{}
 	case letter.Class == dedup.ClassExpired, letter.Class == dedup.ClassIndeterminate && s.Record == nil, !claimed && s.mayHaveForgotten(letter):
 		return TooOld, time.Time{}
+	case says(sagaletter.ErrOldCommand):
+		return TooOld, time.Time{}
 	case letter.Class == dedup.ClassInvalidKey:
 		return NoKey, time.Time{}
 	}

@@ -35,6 +35,9 @@ func forLetters(st *roles.Store, one store.Forecast, which Letters) Advice {
 		if one.Letter.Class == dedup.ClassKeyReused { // a run would take the key of the other message
 			return Advice{IfSentAgain, Drop{Letters: which}}
 		}
+		if isOldCommand(one) { // its receiver refuses it, also as new
+			return Advice{Action: Drop{Letters: which}}
+		}
 		return Advice{IfNoEffect, runAgain(st, which, true)}
 	case store.OutcomeUnknown, store.InProgress, store.PartlyDone, store.WindowOver:
 		return Advice{Action: ShowRecord{one.Letter.ClaimID}}
@@ -87,6 +90,10 @@ func waitsForBooking(one store.Forecast) bool {
 	return one.Prospect == store.OutcomeUnknown && parked.IsUnbooked(one.Letter.Reason)
 }
 
+func isOldCommand(one store.Forecast) bool {
+	return one.Prospect == store.TooOld && sagaletter.Says(one.Letter.Reason, sagaletter.ErrOldCommand)
+}
+
 // Words describes a prospect, in wording that fits one letter or many.
 type Words struct {
 	// Short follows a number: "365 will run".
@@ -125,6 +132,8 @@ func WordsFor(one store.Forecast) Words {
 		return Words{WordsOf(store.TooOld).Short, "Another message had its key, and that claim may have been swept. If this one is a retry of that, a run repeats the effect, so drop it."}
 	case one.Prospect == store.TooOld && one.Letter.Class == dedup.ClassInvalidKey:
 		return Words{WordsOf(store.TooOld).Short, "The consumer could not read it, and a readable copy may have run since. Fix the consumer, and check whether the effect exists."}
+	case isOldCommand(one):
+		return Words{"will stay: too old to run", "Its compensation may have come, and been forgotten. Drop it. If its saga still waits for it, retry the saga."}
 	case triage.IsLateEffect(one.Letter):
 		return Words{"will stay: took effect after its undoing", "The saga has turned back from this step, and its effect may still stand. Look at the receiver, undo by hand what is left, and then drop the letter."}
 	case sagaletter.Says(one.Letter.Reason, sagaletter.ErrRefusedAfterAll):

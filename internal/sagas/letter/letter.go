@@ -27,6 +27,9 @@ var (
 	ErrLateEvent = errors.New("the instance waits for this event no longer")
 )
 
+// ErrOldCommand is that of a command which may have outlived the claim of its compensation. It fails so in every redrive.
+var ErrOldCommand = errors.New("the command is about as old as this consumer's Retention, and may have been undone")
+
 // Says reports whether the reason of a letter has one of the errors of this package.
 func Says(reason string, err error) bool { return strings.Contains(reason, err.Error()) }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/sagas/ending"
+	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
 )
@@ -112,7 +113,7 @@ const ageMargin = 24 * time.Hour
 func (c *command) checkAge() error {
 	sent, err := time.Parse(time.RFC3339, c.msg.Metadata[address.Sent])
 	if err == nil && !c.undoes && time.Since(sent) > c.Consumer.Retention-ageMargin {
-		return errors.New("the command is about as old as this consumer's Retention, and may have been undone: if its saga still waits for it, run oncebox saga retry there")
+		return fmt.Errorf("%w: if its saga still waits for it, run oncebox saga retry there", letter.ErrOldCommand)
 	}
 	return nil
 }
