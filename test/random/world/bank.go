@@ -16,8 +16,11 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/bell"
+	"github.com/oncebox/oncebox/store"
 )
 
 // bank is a provider that remembers a key for a day, as Stripe does. Unlike Stripe, it makes a second refund if it is asked to.
@@ -73,6 +76,23 @@ func (b *bank) client(killed <-chan struct{}) func(ctx context.Context, kind, id
 		}
 		return nil
 	}
+}
+
+// lookUp is a reconciler, which finds a movement by its reference.
+func (b *bank) lookUp(ctx context.Context, _ consumer.Pending) (consumer.Finding, error) {
+	reference, err := provider.Reference(ctx)
+	if err != nil {
+		return consumer.Finding{}, err
+	}
+	if b.isAway() {
+		return consumer.Finding{}, dedup.NotNow(errors.New("the bank is away"))
+	}
+	for _, one := range b.statement() {
+		if one.reference == reference {
+			return consumer.TookEffect(store.Answer{Body: fmt.Appendf(nil, `{"ID":%q}`, one.id)}, "is on the statement"), nil
+		}
+	}
+	return consumer.NothingHappened("is not on the statement"), nil
 }
 
 // line is the way from one process to the bank.

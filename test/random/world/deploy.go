@@ -108,9 +108,17 @@ func (w *world) retire(step) {
 	w.change(&w.program.retired)
 }
 
-// rekey changes the keys of orders. The operator first makes sure that no earlier message waits.
-func (w *world) rekey(step) {
+// rekey changes the keys of orders. The operator first makes sure that no earlier message waits. A careless team just deploys the
+// change, and rolls back if it is refused.
+func (w *world) rekey(s step) {
 	shop := w.homes["shop"]
+	if s.Has("careless") && !w.program.rekeyed && w.isUp(shop) {
+		w.halt(shop)
+		w.program.rekeyed = true
+		w.program.rekeyed = w.tryLaunch(shop) == nil
+		w.supervise()
+		return
+	}
 	if w.program.rekeyed || !w.isAllUp() || w.ledger.hasPause() || w.ledger.hasCause() {
 		return
 	}

@@ -14,6 +14,6 @@
 //	ledger.go     what is owed, by the story alone. judge.go compares that with the books, the bank and the broker
 //	known.go      the failures that are not mended yet
 //
-// Package site has the servers, in memory or real. A seed fixes the story, but not the schedule of goroutines. So a failure
-// may need several replays.
+// Package site has the servers, in memory or real. Package blind tests the judge. A seed fixes the story, but not the schedule of
+// goroutines. So a failure may need several replays.
 package world

@@ -45,9 +45,11 @@ const (
 	unhandledIsPassed = "They always overtake a message whose type has never had a handler."
 	// With manual recovery, a saga may time out once a fault has met the payments.
 	unknownWaits = "Otherwise it may need an operator."
+	// Nothing more is owed for an order whose messages an erasure has dropped.
+	erasureDrops = "and messages that `erase --drop` removes, are never handled."
 )
 
-var exemptions = []string{withinRetention, stableKey, lettersArePassed, unhandledIsPassed, unknownWaits}
+var exemptions = []string{withinRetention, stableKey, lettersArePassed, unhandledIsPassed, unknownWaits, erasureDrops}
 
 // audit is one comparison of the ledger with what has happened.
 type audit struct {
@@ -64,13 +66,13 @@ func (w *world) judge() []fault {
 	for _, db := range w.databases {
 		for _, line := range w.books(db) {
 			a.lines[line]++
-			effect, _, _ := strings.Cut(line, " ")
-			a.expect(a.lines[line] != 2, doubled, "a line of "+effect+" is booked twice", line)
+			effect, id, _ := strings.Cut(line, " ")
+			a.expect(a.lines[line] != 2, doubled, twice(w.ledger.intent(id), "a line of "+effect+" is booked twice"), line)
 		}
 	}
 	for _, one := range w.bank.statement() {
 		a.moved[one.String()]++
-		a.expect(a.moved[one.String()] != 2, doubled, "the bank makes a "+one.kind+" twice", one.id)
+		a.expect(a.moved[one.String()] != 2, doubled, twice(w.ledger.intent(one.id), "the bank makes a "+one.kind+" twice"), one.id)
 	}
 	for _, one := range w.ledger.intents {
 		switch one.Verb {
@@ -78,6 +80,8 @@ func (w *world) judge() []fault {
 			a.checkInvoice(one)
 		case "checkout":
 			a.checkPurchase(one)
+		case "price":
+			a.checkPrice(one)
 		default:
 			a.checkCall(one)
 		}
@@ -94,6 +98,14 @@ func (w *world) judge() []fault {
 	a.found = append(a.found, w.ledger.trespasses...)
 	slices.SortStableFunc(a.found, func(a, b fault) int { return slices.Index(verdicts, a.verdict) - slices.Index(verdicts, b.verdict) })
 	return a.found
+}
+
+// twice returns the text of a doubled effect. It names a known cause, so that the entry for that hides no other.
+func twice(of *intent, text string) string {
+	if of.retried {
+		return "after saga retry --restored, " + text
+	}
+	return text
 }
 
 // books returns the lines of a database, and then those that the operator has added.
@@ -151,6 +163,7 @@ func (a *audit) checkReader(name string) {
 		switch {
 		case a.isGivenUp(name, one):
 			a.expect(!a.has(name, one), revived, "a dropped letter takes effect", lineOf(name, one.Name))
+		case one.erased:
 		case slices.Contains(owed, one):
 			a.oweLine(name, one)
 		case name == "mailer":
@@ -160,12 +173,12 @@ func (a *audit) checkReader(name string) {
 	books := a.site.Books(a.homes["shop"].number)
 	place := func(one *intent) int { return slices.Index(books, lineOf(name, one.Name)) }
 	for i, earlier := range owed {
-		if earlier.passable[name] || earlier.Has("credit") {
+		if earlier.passable[name] || earlier.Has("credit") || earlier.erased {
 			continue
 		}
 		for _, later := range owed[i+1:] {
 			passes := later.account() == earlier.account() && place(later) >= 0 && place(later) < place(earlier)
-			a.expect(!passes, reordered, "a message passes an earlier one of its key", lineOf(name, later.Name))
+			a.expect(!passes, reordered, "in "+name+", a message passes an earlier one of its key", lineOf(name, later.Name))
 		}
 	}
 }
@@ -177,11 +190,11 @@ func (a *audit) checkInvoice(one *intent) {
 	switch {
 	case a.isGivenUp("invoice", one):
 		a.expect(published == 0, revived, "the event of a dropped letter is published", one.Name)
-	case a.isGivenUp("billing", one), a.isGivenUp("billing-2", one): // the other of the two may have published
+	case a.isGivenUp("billing", one), a.isGivenUp("billing-2", one), one.erased && a.program.rebuilt: // the other of the two may have published
 	case a.has("billing", one), a.has("billing-2", one):
 		a.owe(published > 0, "the event of a handled message is not published", "invoice", one)
 	}
-	if published > 0 && a.setup.Has("reminders") {
+	if published > 0 && a.setup.Has("reminders") && !one.erased {
 		a.oweLine("reminding", one)
 	}
 	charged := a.moved[lineOf("charge", one.Name)] > 0
@@ -200,7 +213,7 @@ func (a *audit) checkPurchase(one *intent) {
 	reserved := a.lines[lineOf("reserve", one.Name)] - a.lines[lineOf("release", one.Name)]
 	charged := a.moved[lineOf("charge", one.Name)] - a.moved[lineOf("refund", one.Name)]
 	for _, kind := range []string{"charge", "refund"} {
-		a.owe(a.has(kind, one) || a.moved[lineOf(kind, one.Name)] == 0, "a payment is not booked", kind, one)
+		a.owe(a.has(kind, one) || a.moved[lineOf(kind, one.Name)] == 0 || one.saga() == "direct", "a payment is not booked", kind, one)
 	}
 	switch {
 	case a.has("confirm", one):
@@ -217,11 +230,29 @@ func (a *audit) checkPurchase(one *intent) {
 	}
 }
 
+// checkPrice expects the latest version, and none after a later one.
+func (a *audit) checkPrice(one *intent) {
+	books := a.site.Books(a.homes["shop"].number)
+	place := func(of *intent) int { return slices.Index(books, lineOf("pricing", of.Name)) }
+	isLatest := true
+	for _, other := range a.ledger.intents {
+		if other.version > one.version {
+			isLatest = false
+			a.expect(place(other) < 0 || place(one) < place(other), reordered, "an older version follows a later one", one.Name)
+		}
+	}
+	if isLatest {
+		a.oweLine("pricing", one)
+	}
+}
+
 func (a *audit) checkCall(one *intent) {
 	if one.Verb == "request" && !one.answered.IsZero() {
 		a.oweLine("request", one)
 	}
-	if !one.answered.IsZero() || a.has("request", one) {
+	if one.Verb == "buy" {
+		a.owe(one.answered.IsZero() || a.moved[lineOf("charge", one.Name)] > 0, "a request succeeds without its payment", "charge", one)
+	} else if !one.answered.IsZero() || a.has("request", one) {
 		a.oweLine("noting", one)
 	}
 	a.expect(!one.unanswered || !one.mayBeResent(), vanished, "a call gets no answer", one.Name)

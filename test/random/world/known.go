@@ -41,7 +41,7 @@ var knownFailures = []knownFailure{
 	}, {
 		what:  "a copy that can't be read keeps no claim alive, so its redrive repeats the effect",
 		texts: []string{"a line of billing is booked twice", "a line of mailer is booked twice"},
-		needs: "resend unreadable 120h",
+		needs: "resend|reuse unreadable 120h|240h|960h",
 		story: "open mall forever; send o1; sleep 120h; resend o1 unreadable; sleep 120h",
 	},
 
@@ -62,7 +62,7 @@ var knownFailures = []knownFailure{
 	}, {
 		what:  "a refused command takes effect when its receiver is restored, and is never undone",
 		texts: []string{"a step of a rejected purchase is not undone"},
-		needs: "restore no-stock|declined depot-apart|payments-apart",
+		needs: "restore no-stock|declined",
 		story: "open mall depot-apart; backup depot; checkout c1 no-stock; fix all; restore depot",
 	}, {
 		what:  "the letter of a late event asks for a refund by hand, while the saga's own is still to come",
@@ -79,7 +79,7 @@ var knownFailures = []knownFailure{
 		story: "lose bank; checkout c1; reconcile payments unread",
 	}, {
 		what:  "a restore forgets a start point",
-		texts: []string{"a line of mailer is missing", "a message from before the start point"},
+		texts: []string{"a line of mailer is missing", "a message from before the start point", "in mailer, a message passes"},
 		needs: "add restore",
 		story: "backup shop; add mailer; send o1; restore shop",
 	}, {
@@ -93,14 +93,24 @@ var knownFailures = []knownFailure{
 		needs: "message-ids rebuild restore",
 		story: "open mall message-ids; rebuild billing; pause billing; backup shop; resume all; pause billing-2; send o1; wait 1m; resume all; restore shop; wait 1m",
 	}, {
+		what:  "an event gets another ID if a replay follows a change of keys",
+		texts: []string{"an event is published under two keys"},
+		needs: "message-ids rekey restore",
+		story: "open mall paying message-ids; send o1; rekey billing; restore shop",
+	}, {
+		what:  "a restore to before a change of keys and a rebuild leaves events unpublished",
+		texts: []string{"the event of a handled message"},
+		needs: "rekey rebuild restore",
+		story: "rekey billing; send o1 unreadable; rebuild billing; replace billing; restore shop",
+	}, {
 		what:  "a restore loses a pause",
 		texts: []string{"a handler starts in a pause"},
 		needs: "pause restore",
 		story: "backup shop; pause billing; restore shop; send o1",
 	}, {
-		what:  "saga retry --restored sends a command again that still waits in another database",
-		texts: []string{"a line of reserve is booked twice", "the bank makes a charge twice"},
-		needs: "checkout restore depot-apart|payments-apart",
+		what:  "saga retry --restored sends a command again that still waits for a retry, or in another database",
+		texts: []string{"after saga retry --restored"},
+		needs: "failing|depot-apart|payments-apart",
 		story: "open mall depot-apart; backup shop; checkout c1 failing; restore shop; sleep 25h",
 	}, {
 		what:  "a replay repeats what was handled before a change of keys",
@@ -112,19 +122,16 @@ var knownFailures = []knownFailure{
 		texts: []string{"a restore skips"},
 		story: "pause billing; send o1; sleep 40m; backup shop; restore shop",
 	},
+}
 
-	// Others.
-	{
-		what:  "a command that is too old to run is forecast to run",
-		texts: []string{"advice does not end dead_letters"},
-		needs: "checkout 960h",
-		story: "checkout c1 failing; backup shop; restore shop; sleep 960h",
-	}, {
-		what:  "a new consumer is taken for the renamed one that a rebuild has replaced",
-		texts: []string{"a new consumer is refused as a rename"},
-		needs: "replace add",
-		story: "send o1; rebuild billing; replace billing; add mailer",
-	},
+// mendedStories have each shown a fault once. A test plays them in memory and on real servers.
+var mendedStories = []string{
+	"checkout c1 failing; backup shop; restore shop; sleep 960h",
+	"send o1; rebuild billing; replace billing; add mailer",
+	"send o1; reuse o1; sleep 240h",
+	"rebuild billing; pause billing; send o1; sleep 120h; resume all",
+	"send o1 broken; fix all; sleep 240h; rebuild billing",
+	"deploy shop hold; send o1 broken; send o2; rebuild billing; sleep 240h",
 }
 
 func (k knownFailure) explains(s story, found fault) bool {

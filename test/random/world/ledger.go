@@ -43,13 +43,19 @@ type intent struct {
 	// holds means that the shop has had HoldKey ever since an order was sent. passable has the consumers in which it has lost its turn.
 	holds    bool
 	passable map[string]bool
+	// erased means that an erasure has dropped all of an order that was waiting.
+	erased bool
+	// version is that of a price.
+	version int
 	// paid has the times of a purchase's payments.
 	paid []time.Time
 	// hindrance is what else a purchase has met that is no cause to turn back, or "".
 	hindrance string
-	// A call is unanswered while its client tries. answered is the time of its last success.
-	unanswered bool
-	answered   time.Time
+	// retried means that `saga retry --restored` has moved a purchase on.
+	retried bool
+	// A call is unanswered while its client tries, and held while it gets 409. answered is the time of its last success.
+	unanswered, held bool
+	answered         time.Time
 }
 
 type sentCopy struct {
@@ -108,12 +114,14 @@ func (i *intent) mayBeResent() bool { return !i.final && time.Since(i.sent) < 6*
 
 func (i *intent) account() string { return i.OneOf("account", "other-account") }
 
-func (i *intent) saga() string { return i.OneOf("card", "transfer", "layaway") }
+func (i *intent) email() string { return i.Name + "@example.com" }
+
+func (i *intent) saga() string { return i.OneOf("card", "transfer", "layaway", "direct") }
 
 // payments returns how many a purchase awaits, and commands how many it sends on its way forward.
 func (i *intent) payments() int { return map[string]int{"transfer": 1, "layaway": 2}[i.saga()] }
 func (i *intent) commands() int {
-	return map[string]int{"card": 2, "transfer": 2, "layaway": 1}[i.saga()]
+	return map[string]int{"card": 2, "transfer": 2, "layaway": 1, "direct": 2}[i.saga()] // a call to the bank counts as one
 }
 
 func (i *intent) isPaidInTime() bool {
@@ -210,7 +218,7 @@ func (l *ledger) failureOf(effect, id string) error {
 	case one.Has("flaky") && effect != "paying" && l.runs[lineOf(effect, id)] <= 2:
 		return errors.New("try again")
 	case !l.causes[id]:
-	case one.Has("broken") && effect == "billing":
+	case one.Has("broken") && (effect == "billing" || effect == "pricing"):
 		return dedup.Permanent(errors.New("a bug"))
 	case one.Has("no-stock") && effect == "reserve":
 		l.excused[id] = true

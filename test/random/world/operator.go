@@ -11,6 +11,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/repair/erasure"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/saga"
@@ -70,6 +71,9 @@ func (o operator) follow(need triage.Need) {
 	if !o.db.restoredFrom.IsZero() { // the procedure decides nothing before the restore's end
 		return
 	}
+	if need.Kind == triage.StaleEntities { // they were just late, so the sender only sends the current state
+		o.price(step{Verb: "price", Name: o.ledger.freshNumber()})
+	}
 	switch look := advice.Look.(type) {
 	case repair.ListLetters:
 		for _, one := range o.letters(look) {
@@ -121,7 +125,12 @@ func (o operator) do(action repair.Action) {
 		_, err = a.Do(ctx, o.store)
 	case repair.DecideRestoredSagas:
 		a.Order = byAnn
-		_, err = a.Do(ctx, o.store)
+		var moves []repair.SagaMove
+		moves, err = a.Do(ctx, o.store)
+		for _, one := range moves {
+			instance, _ := o.store.Sagas.FindSaga(ctx, one.Instance) // it has just been moved
+			o.ledger.intent(instance.Key.ID).retried = true
+		}
 	case repair.PauseConsumer:
 		a.Order = byAnn
 		_, err = a.Do(ctx, o.store)
@@ -140,6 +149,9 @@ func (o operator) do(action repair.Action) {
 		a.Order = byAnn
 		_, err = a.Do(ctx, o.store)
 		defer o.afterRestore()
+	case repair.Erase:
+		a.Order = byAnn
+		_, err = a.Do(ctx, o.store)
 	case repair.Sweep:
 		_, err = a.Do(ctx, o.store)
 	default:
@@ -311,6 +323,9 @@ func (o operator) decideSaga(one store.Saga) {
 	if !o.isAllUp() || o.ledger.hasPause() || !o.ledger.isFixed(of.Name) || o.hasCommandLetter(of) {
 		return
 	}
+	if unknown, _ := o.store.Resolver.Unresolved(context.Background(), performer, 0, 0, 1); len(unknown) > 0 { // the runbook has records first
+		return
+	}
 	choices, err := saga.NewOperator(o.store.Sagas).Choices(context.Background(), one.ID)
 	check(err)
 	premise := repair.IfCauseFixed
@@ -361,6 +376,35 @@ func (w *world) giveUp(s step) {
 		}
 		return
 	}
+}
+
+// cancel turns a running purchase back, as its customer has asked.
+func (w *world) cancel(s step) {
+	shop := w.homes["shop"]
+	if shop.away || !shop.restoredFrom.IsZero() {
+		return
+	}
+	o := w.operatorAt(shop, nil)
+	running, err := o.store.Sagas.ListSagas(context.Background(), w.ledger.intent(s.Name).saga(), store.SagasLive, 0, most)
+	check(err)
+	for _, one := range running {
+		if one.Key.ID == s.Name && one.Status == store.SagaRunning {
+			w.ledger.excuse(s.Name)
+			o.do(repair.DecideSagas{Verb: repair.TurnSagaBack, Instances: []dedup.ClaimID{one.ID}})
+		}
+	}
+}
+
+// erase erases the customer of an order. With "drop", that gives up what waits of it.
+func (w *world) erase(s step) {
+	one, shop := w.ledger.intent(s.Name), w.homes["shop"]
+	if one.Verb != "send" || shop.away {
+		return
+	}
+	person, err := erasure.NewPerson([]string{one.email()})
+	check(err)
+	one.erased = one.erased || s.Has("drop")
+	w.operatorAt(shop, nil).do(repair.Erase{Person: person, Drop: s.Has("drop")})
 }
 
 func (w *world) pause(s step) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup/provider"
@@ -16,13 +17,16 @@ import (
 )
 
 // decideRecord decides about an unknown outcome, by the runbook's table. The operator searches the bank for the order that the
-// record's letter names, or else for the keys of its calls.
+// record, its letter or its saga names, or else for the keys of its calls.
 func (o operator) decideRecord(listed store.RecordState) {
 	record, err := o.store.Repairs.FindRecord(context.Background(), listed.ClaimID)
 	check(err)
 	choices := repair.ForRecord(record)
 	isOwn := func(one movement) bool {
 		return slices.ContainsFunc(record.Calls, func(call store.MadeCall) bool { return call.Key == one.key })
+	}
+	if wanted := o.movementOfCall(record); wanted != "" {
+		isOwn = func(one movement) bool { return one.String() == wanted }
 	}
 	letters := o.letters(repair.ListLetters{Selection: triage.Selection{Consumer: record.Consumer.Name}})
 	if i := slices.IndexFunc(letters, func(l letter) bool { return l.Letter.ClaimID == record.ClaimID }); i >= 0 {
@@ -44,6 +48,26 @@ func (o operator) decideRecord(listed store.RecordState) {
 		}
 		return premise == repair.IfNoEffect && found < 0
 	})
+}
+
+// movementOfCall returns the line of the movement for which a request or a leased step has its record, or "".
+func (o operator) movementOfCall(record store.RecordState) string {
+	ctx := context.Background()
+	unknown, err := o.store.Resolver.Unresolved(ctx, record.Consumer.Name, 0, 0, most)
+	check(err)
+	i := slices.IndexFunc(unknown, func(one store.Unresolved) bool { return one.ClaimID == record.ClaimID })
+	switch {
+	case i >= 0 && record.Consumer.Name == cashier:
+		return lineOf("charge", unknown[i].Key.ID)
+	case i < 0 || record.Consumer.Name != performer:
+		return ""
+	}
+	instance, err := o.store.Sagas.FindSaga(ctx, record.Saga)
+	check(err)
+	if strings.Contains(unknown[i].Key.ID, "undo") {
+		return lineOf("refund", instance.Key.ID)
+	}
+	return lineOf("charge", instance.Key.ID)
 }
 
 // reconcileDaily applies the bank's statement. With "unread", a cron job does that, and nobody reads its output.
@@ -100,6 +124,11 @@ func (o operator) reconcileRestore(backup time.Time) {
 	for _, r := range o.readers(o.program) {
 		if r.service == "payments" {
 			action.Release = append(action.Release, r.name)
+		}
+	}
+	for word, consumer := range map[string]string{"direct": performer, "buy": cashier} {
+		if o.shopPays(word) {
+			action.Release = append(action.Release, consumer)
 		}
 	}
 	for i, one := range o.bank.statement() {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -19,7 +18,7 @@ import (
 type process struct {
 	link    site.Link
 	program program
-	// doors has the endpoint and the webhook, by the verbs that call them.
+	// doors has the endpoints and the webhook, by the verbs that call them.
 	doors          map[string]http.Handler
 	cancel         context.CancelFunc
 	started, ended chan struct{}
@@ -49,11 +48,18 @@ func (w *world) supervise() {
 	}
 }
 
-// launch returns once a new process has started, or has been refused.
+// launch starts a process whose program does no harm.
 func (w *world) launch(db *database) {
+	if refusal := w.tryLaunch(db); refusal != nil {
+		w.faults = append(w.faults, fault{vanished, "a harmless deployment is refused", refusal.Error()})
+	}
+}
+
+// tryLaunch returns once a new process has started, or has been refused.
+func (w *world) tryLaunch(db *database) (refusal error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{link: w.site.Link(db.number), program: w.program, cancel: cancel, started: make(chan struct{}), ended: make(chan struct{})}
-	db.processes = append(db.processes, p)
+	p.doors, db.processes = make(map[string]http.Handler), append(db.processes, p)
 	var run func(context.Context) error
 	switch on := p.link.Database().(type) {
 	case oncebox.Database[*memory.Tx]:
@@ -81,12 +87,9 @@ func (w *world) launch(db *database) {
 	select {
 	case <-p.started:
 	case <-p.ended:
-		text := "a harmless deployment is refused"
-		if strings.Contains(p.err.Error(), "If that was renamed") {
-			text = "a new consumer is refused as a rename"
-		}
-		w.faults = append(w.faults, fault{vanished, text, p.err.Error()})
+		return p.err
 	}
+	return nil
 }
 
 // halt stops all processes of some databases, as SIGTERM does.

@@ -55,7 +55,7 @@ func (w *world) reuse(s step) {
 }
 
 func (w *world) sendCopy(of *intent, cents int, unreadable bool) {
-	sent := order{ID: of.Name, Account: of.account(), Cents: cents}
+	sent := order{ID: of.Name, Account: of.account(), Cents: cents, Email: of.email()}
 	w.ledger.copies = append(w.ledger.copies, sentCopy{of, time.Now()})
 	if of.Has("credit") {
 		w.produce(topicOrders, sent.Account, credit(sent))
@@ -67,7 +67,26 @@ func (w *world) sendCopy(of *intent, cents int, unreadable bool) {
 	w.produce(topicOrders, sent.Account, sent)
 }
 
+// price sends a version of the one article.
+func (w *world) price(s step) {
+	one := w.ledger.begin(s)
+	if one == nil {
+		return
+	}
+	one.version = 10*len(w.ledger.intents) + 1000
+	if s.Has("late") {
+		one.version = 1000 - len(w.ledger.intents)
+	}
+	w.produce(topicPrices, "article", price{s.Name, "article", one.version})
+	if s.Has("twice") {
+		w.produce(topicPrices, "article", price{s.Name, "article", one.version})
+	}
+}
+
 func (w *world) checkout(s step) {
+	if !w.shopPays("direct") {
+		s.Words = s.Without("direct")
+	}
 	if one := w.ledger.begin(s); one != nil {
 		w.produce(topicCarts, s.Name, cart{s.Name, one.saga()})
 	}
@@ -94,6 +113,13 @@ func (w *world) call(s step) {
 	}
 }
 
+// buy is a request whose leased handler calls the bank.
+func (w *world) buy(s step) {
+	if w.shopPays("buy") {
+		w.call(s)
+	}
+}
+
 // retry is a client that has missed its answer.
 func (w *world) retry(s step) {
 	if one := w.ledger.intent(s.Name); one.mayBeResent() {
@@ -113,6 +139,7 @@ func (w *world) repeatCalls() {
 		answer := httptest.NewRecorder()
 		p.doors[one.Verb].ServeHTTP(answer, request)
 		w.tell("%s is answered with %d %q", one.Name, answer.Code, answer.Body)
+		one.held = answer.Code == http.StatusConflict
 		if answer.Code < http.StatusMultipleChoices && !bell.Closed(p.link.Killed()) {
 			one.unanswered, one.answered = false, time.Now()
 		}

@@ -24,13 +24,16 @@ import (
 //	         │                     └► reminders ─► reminding, ten minutes later
 //	         └► mailer
 //	carts    ─► selling ─► a saga ─► stock, till ─► the bank; it awaits payments ─► clearing, deposit, balance
+//	prices   ─► pricing, which skips older versions
 //	requests and webhooks ─► notes ─► noting
+//	requests to buy ─► the bank
 //
 // Each effect in a database is a line of its books, such as "billing o1". Every message has the ID of its intent.
 const (
 	topicOrders, topicInvoices, topicReminders = "orders", "invoices", "reminders"
 	topicCarts, topicPayments, topicAnswers    = "carts", "payments", "answers"
 	topicDepot, topicTill, topicNotes          = "depot", "till", "notes"
+	topicPrices                                = "prices"
 )
 
 // The messages.
@@ -39,6 +42,7 @@ type (
 		ID      string `once:"key"`
 		Account string `once:"order"`
 		Cents   int    `once:"same"`
+		Email   string
 		// Format is set in a message that the consumers can't read until the cause is fixed.
 		Format string `json:",omitempty"`
 	}
@@ -46,6 +50,11 @@ type (
 	invoice struct {
 		Number string `once:"key"`
 		ID     string `once:"same"`
+	}
+	price struct {
+		ID      string `once:"key,nofingerprint"`
+		Article string `once:"order"`
+		Version int    `once:"version"`
 	}
 	note struct {
 		ID string `once:"key,nofingerprint"`
@@ -94,6 +103,7 @@ func (w *world) readers(of program) (all []reader) {
 	add(w.setup.Has("reminders"), "shop", topicReminders, "reminding")
 	add(w.setup.Has("paying"), "payments", topicInvoices, "paying")
 	add(mentions(w.story, "request") || mentions(w.story, "hook"), "shop", topicNotes, "noting")
+	add(mentions(w.story, "price"), "shop", topicPrices, "pricing")
 	add(sagas, "shop", topicCarts, "selling")
 	add(sagas, "shop", topicAnswers, "answering")
 	add(sagas, "depot", topicDepot, "stock")
@@ -110,6 +120,14 @@ func (w *world) reader(name string) (_ reader, ok bool) {
 		return reader{}, false
 	}
 	return all[i], true
+}
+
+// The names under which the shop calls the bank itself: in leased steps, and in requests.
+const performer, cashier = "charging", "cashing"
+
+// shopPays reports whether the shop has the part for such a word. It has only if one database has all payments, so that one statement fits it.
+func (w *world) shopPays(word string) bool {
+	return mentions(w.story, word) && w.homes["shop"] == w.homes["payments"]
 }
 
 // service is the program of one process. Its handlers use only those fields of the world that never change.
@@ -129,6 +147,9 @@ func newService[Tx any](w *world, db *database, p *process, on oncebox.Database[
 			s.subscribe(one)
 			s.Configure(func(c *oncebox.Settings) { p.program.configure(c, one, db.number) }, one.name)
 		}
+	}
+	if db == w.homes["shop"] && w.shopPays("buy") {
+		s.openCashier()
 	}
 	if db == w.homes["shop"] && w.setup.Has("job") {
 		oncebox.AddJob(s.Service, jobs.Config{Name: "closing", Every: time.Hour}, func(ctx context.Context, tx Tx, at time.Time) error {
@@ -173,6 +194,8 @@ func (s service[Tx]) subscribe(r reader) {
 		if r.name == "noting" {
 			s.openDoors()
 		}
+	case "pricing":
+		oncebox.Handle(s.Service, r.name, r.topic, func(ctx context.Context, tx Tx, p price) error { return s.run(ctx, tx, r.name, r.name, p.ID) })
 	case "paying":
 		s.addPaying(r)
 	case "selling":
@@ -224,8 +247,11 @@ func (s service[Tx]) bill(ctx context.Context, tx Tx, consumer, id string) error
 }
 
 func (s service[Tx]) recovery() consumer.Recovery {
-	if s.world.setup.Has("manual") {
+	switch {
+	case s.world.setup.Has("manual"):
 		return consumer.Manual()
+	case s.world.setup.Has("reconciler"):
+		return consumer.Reconcile(consumer.ReconcilerFunc(s.world.bank.lookUp))
 	}
 	return consumer.SafeToRepeat(23 * time.Hour)
 }
@@ -256,7 +282,8 @@ func (s service[Tx]) addTill(r reader) {
 		func(ctx context.Context, tx Tx, c refund, _ receipt) error { return s.book(ctx, tx, "refund", c.ID) })
 }
 
-// addSagas adds three kinds of purchase. A card is charged at once. A transfer is charged, and then awaited. A layaway awaits two payments.
+// addSagas adds four kinds of purchase. A card is charged at once. A transfer is charged, and then awaited. A layaway awaits two payments.
+// A direct purchase calls the bank itself, in a leased step, and books nothing of that.
 func (s service[Tx]) addSagas(selling reader) {
 	type sagaStep = saga.Step[purchase]
 	reserving := sagaStep{
@@ -288,6 +315,13 @@ func (s service[Tx]) addSagas(selling reader) {
 	}
 	if mentions(s.world.story, "layaway") {
 		add("layaway", reserving, s.awaiting("layaway", "deposit"), s.awaiting("layaway", "balance"), confirming)
+	}
+	if s.world.shopPays("direct") {
+		by, move := s.Performer(performer, s.recovery()), s.world.bank.client(s.process.link.Killed())
+		calling := func(kind string) saga.Action[purchase] {
+			return saga.Leased(by, func(ctx context.Context, p *purchase) error { return move(ctx, kind, p.ID) })
+		}
+		add("direct", reserving, sagaStep{Name: "charge", Do: calling("charge"), Compensate: calling("refund")}, confirming)
 	}
 	oncebox.Handle(s.Service, selling.name, selling.topic, func(ctx context.Context, tx Tx, c cart) error {
 		if _, err := sagas[c.Saga].Start(ctx, dedup.Key{Scope: dedup.Global, ID: c.ID}, purchase{ID: c.ID}); err != nil {
@@ -328,5 +362,17 @@ func (s service[Tx]) openDoors() {
 			return []webhook.Event{{ID: []string{idIn(r.Body)}, Type: "note", Payload: r.Body}}, nil
 		}),
 	}})
-	s.process.doors = map[string]http.Handler{"request": endpoint, "hook": hook}
+	s.process.doors["request"], s.process.doors["hook"] = endpoint, hook
+}
+
+func (s service[Tx]) openCashier() {
+	move := s.world.bank.client(s.process.link.Killed())
+	config := httpguard.Config{Name: cashier, Scope: httpguard.Everyone, PredictableKeys: true, Recovery: s.recovery(), BusyHold: time.Second}
+	s.process.doors["buy"] = s.Guard(config, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := move(r.Context(), "charge", r.Header.Get("Idempotency-Key")); err != nil {
+			http.Error(w, err.Error(), http.StatusBadGateway)
+			return
+		}
+		w.WriteHeader(http.StatusCreated)
+	}))
 }

@@ -15,8 +15,11 @@ type backup struct {
 	backlog bool
 }
 
-func (w *world) backup(s step) {
-	if db := w.homes[s.Name]; !db.away && db.restoredFrom.IsZero() {
+// backup replaces the one that each database has from its first start.
+func (w *world) backup(s step) { w.backUp(w.homes[s.Name]) }
+
+func (w *world) backUp(db *database) {
+	if !db.away && db.restoredFrom.IsZero() {
 		w.site.Backup(db.number)
 		db.backup = &backup{time.Now(), w.program, w.ledger.work[db.number].clone(), w.hasBacklog(db)}
 	}
@@ -26,7 +29,8 @@ func (w *world) backup(s step) {
 const rewindBy = 3 * time.Minute
 
 // restore does the first three steps of docs/deployment.md#restore, with a backup of the last five days. The operator goes on
-// when `oncebox stuck` says so. With "oldest", groups are deleted as the manual says for JetStream.
+// when `oncebox stuck` says so. With "oldest", groups are deleted as the manual says for JetStream. With "late", the bank forgets its
+// keys meanwhile. With "answers-last", the sagas' answers are replayed only after a pause.
 func (w *world) restore(s step) {
 	db := w.homes[s.Name]
 	from := db.backup
@@ -35,11 +39,17 @@ func (w *world) restore(s step) {
 	}
 	w.stop(s)
 	w.pass(2 * time.Minute)
+	if s.Has("late") {
+		w.skip(25 * time.Hour)
+	}
 	w.site.Restore(db.number)
 	w.ledger.work[db.number] = from.work.clone()
 	db.restoredFrom, db.explained = from.at, make(map[string]bool)
 	w.noteDoubt(db)
 	w.operatorAt(db, nil).do(repair.BeginRestore{})
+	if _, ok := w.reader("answering"); ok && db == w.homes["shop"] && s.Has("answers-last") {
+		w.operatorAt(db, nil).do(repair.PauseConsumer{Consumer: "answering"})
+	}
 
 	if from.backlog && !s.Has("oldest") {
 		w.ledger.noteRisk(from.at.Add(-rewindBy), "a restore skips a message that was unread at the backup")
@@ -62,7 +72,7 @@ func (w *world) restore(s step) {
 
 // takeShopBack prepares to repeat the deployments since a backup, and has the clients send again.
 func (w *world) takeShopBack(to *backup) {
-	w.program.keysMayChange = w.program.rekeyed && !to.program.rekeyed
+	w.program.keysMayChange = w.program.rekeyed && !to.program.rekeyed || to.program.keysMayChange
 	w.program.retired = to.program.retired
 	if w.program.rebuilt && !to.program.rebuilt {
 		w.ledger.beginRebuild(w.isDeleted)
@@ -71,16 +81,15 @@ func (w *world) takeShopBack(to *backup) {
 		if !one.answered.Before(to.at) {
 			one.unanswered, one.answered = true, time.Time{}
 		}
+		one.held = false
 	}
 }
 
 // isReplayed waits a little, and reports whether no consumer has a backlog and no client retries.
 func (o operator) isReplayed() bool {
 	o.pass(2 * rest)
-	isPaused := func(r reader) bool {
-		return o.homes[r.service] == o.db && o.ledger.isPaused(r.name) && !o.ledger.isFixed(r.name)
-	}
-	isRetried := func(one *intent) bool { return one.unanswered && one.mayBeResent() }
+	isPaused := func(r reader) bool { return o.homes[r.service] == o.db && o.ledger.isPaused(r.name) }
+	isRetried := func(one *intent) bool { return one.unanswered && !one.held && one.mayBeResent() }
 	return o.isUp(o.db) && !slices.ContainsFunc(o.readers(o.program), isPaused) && !slices.ContainsFunc(o.ledger.intents, isRetried)
 }
 

@@ -33,18 +33,18 @@ const services = "shop payments depot"
 // opening describes the site and the program. It is the first step, if a story has one.
 //
 //	paying, reminders, job         the program has that part
-//	manual                         payments have manual recovery, and not SafeToRepeat
+//	manual, reconciler             payments have that recovery path, and not SafeToRepeat
 //	payments-apart, depot-apart    that service has a database of its own
 //	forever                        the broker deletes nothing
 //	fresh-keys                     each run of a handler gives its event a new key
 //	message-ids                    the receiver of events takes their message IDs for keys
 var opening = verb{"open", 0, func(*world, step) {}, among("mall"), []string{
-	"50 paying", "30 manual", "25 reminders", "15 job", "40 payments-apart", "30 depot-apart", "40 forever", "40 fresh-keys message-ids",
+	"50 paying", "50 manual reconciler", "25 reminders", "15 job", "40 payments-apart", "30 depot-apart", "40 forever", "40 fresh-keys message-ids",
 }}
 
 // verbs are described where they are carried out. These words give a message a cause to fail, which lasts until "fix":
 //
-//	broken      billing fails permanently
+//	broken      billing and pricing fail permanently
 //	failing     billing, its rebuild and the depot fail at each attempt
 //	unreadable  it has a format that the consumers can't decode
 //	credit      its type has no handler
@@ -52,24 +52,26 @@ var opening = verb{"open", 0, func(*world, step) {}, among("mall"), []string{
 //	unbooked    the charge succeeds, and its booking fails
 //	no-stock    the depot refuses
 //
-// A flaky message fails twice. After a quick step, the next one follows at once.
+// A flaky message fails twice. A late price is older than all before it. After a quick step, the next one follows at once.
 var verbs = []verb{
 	// producers.go
 	{"send", 24, (*world).send, next("o"), []string{"40 other-account", "45 broken broken failing flaky flaky unreadable credit declined unbooked", "30 quick"}},
 	{"resend", 6, (*world).resend, earlier("o"), []string{"20 unreadable", "30 quick"}},
 	{"reuse", 2, (*world).reuse, earlier("o"), nil},
-	{"checkout", 10, (*world).checkout, next("c"), []string{"45 transfer transfer layaway", "30 no-stock declined failing", "30 quick"}},
+	{"price", 4, (*world).price, next("v"), []string{"35 late", "40 broken flaky", "20 twice", "30 quick"}},
+	{"checkout", 10, (*world).checkout, next("c"), []string{"55 transfer transfer layaway direct", "30 no-stock declined failing", "30 quick"}},
 	{"pay", 6, (*world).pay, earlier("c"), []string{"25 twice"}},
 	{"request", 3, (*world).call, next("r"), []string{"20 flaky"}},
+	{"buy", 3, (*world).buy, next("b"), nil},
 	{"hook", 2, (*world).call, next("h"), nil},
-	{"retry", 3, (*world).retry, earlier("r", "h"), nil},
+	{"retry", 3, (*world).retry, earlier("r", "b", "h"), nil},
 	// deploy.go
 	{"deploy", 8, (*world).deploy, among("shop " + services), []string{"60 hold hold no-defer", "35 lanes", "35 batch", "30 roll"}},
 	{"add", 2, (*world).addMailer, among("mailer"), nil},
 	{"rebuild", 3, (*world).rebuild, among("billing"), nil},
 	{"replace", 2, (*world).replace, among("billing"), nil},
 	{"retire", 2, (*world).retire, among("billing"), nil},
-	{"rekey", 1, (*world).rekey, among("billing"), nil},
+	{"rekey", 2, (*world).rekey, among("billing"), []string{"40 careless"}},
 	{"fix", 4, (*world).fix, among("all"), nil},
 	// process.go and world.go
 	{"kill", 7, (*world).kill, among(services), []string{"90 1 2 3 4 5 6 7 8 9 10 12 14", "50 before"}},
@@ -82,11 +84,13 @@ var verbs = []verb{
 	// operator.go, payments.go and restore.go
 	{"attend", 7, (*world).attend, among("all"), []string{"30 unsure"}},
 	{"drop", 2, (*world).giveUp, among("billing billing billing-2 paying"), nil},
-	{"pause", 3, (*world).pause, among("billing billing billing-2 paying till till stock answering clearing"), nil},
+	{"pause", 3, (*world).pause, among("billing billing billing-2 paying till till stock answering clearing pricing"), nil},
+	{"cancel", 2, (*world).cancel, earlier("c"), nil},
+	{"erase", 2, (*world).erase, earlier("o"), []string{"60 drop"}},
 	{"resume", 2, (*world).resume, among("all"), nil},
 	{"reconcile", 2, (*world).reconcileDaily, among("payments"), []string{"40 unread"}},
 	{"backup", 5, (*world).backup, among("shop " + services), nil},
-	{"restore", 4, (*world).restore, among("shop " + services), []string{"40 oldest"}},
+	{"restore", 4, (*world).restore, among("shop " + services), []string{"40 oldest", "30 late", "30 answers-last"}},
 }
 
 var verbsByName = func() map[string]verb {

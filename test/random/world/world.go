@@ -55,6 +55,11 @@ func play(open site.Open, s story, log io.Writer) []fault {
 	w := newWorld(open, s, log)
 	defer w.close()
 	w.supervise()
+	for _, db := range w.databases {
+		if mentions(s, "restore") {
+			w.backUp(db)
+		}
+	}
 	for _, one := range s {
 		if len(w.faults) > 0 {
 			return w.faults
@@ -244,7 +249,7 @@ func (w *world) noteDoubt(db *database) {
 }
 
 // finishRounds is how often the operator comes back at the end. Each round lets every timeout pass once.
-const finishRounds = 8
+const finishRounds = 12
 
 // finish ends all outages and fixes all causes. Then the operator must get the books right, and `oncebox stuck` empty.
 func (w *world) finish() (found []fault) {

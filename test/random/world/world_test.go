@@ -33,6 +33,7 @@ var (
 	replay    = flag.String("replay", "", "play this story, and print what happens")
 	onServers = flag.Bool("real", false, "play each story on real Postgres and NATS too, and expect the same verdict")
 	shrinks   = flag.Int("shrink", 2, "how many stories to shrink for each kind of fault")
+	firstOnly = flag.Bool("first", false, "stop at the first history that fails")
 	noKnown   = flag.Bool("all", false, "report the known failures too")
 )
 
@@ -80,14 +81,18 @@ type tally struct {
 	failures []failure
 }
 
-func (c *tally) add(number int, s story, faults []fault) {
+// add reports whether the history is a failure.
+func (c *tally) add(number int, s story, faults []fault) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if known := knownIn(s, faults); known >= 0 && !*noKnown {
 		c.known[known] = append(c.known[known], number)
-	} else if len(faults) > 0 {
+		return false
+	}
+	if len(faults) > 0 {
 		c.failures = append(c.failures, failure{number, s, faults[0]})
 	}
+	return len(faults) > 0
 }
 
 func (c *tally) line(histories int) string {
@@ -112,19 +117,23 @@ func TestWorld_WhoeverDoesWhatWeSayLosesNothing(t *testing.T) {
 		first = extent.Seed(t)
 	}
 	counted, began := &tally{known: make(map[int][]int)}, time.Now()
-	var drawn atomic.Int64
+	var drawn, played atomic.Int64
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
 			t.Run("worker", func(t *testing.T) {
 				for number := int(drawn.Add(1)); number <= count; number = int(drawn.Add(1)) {
 					s := draw(first + uint64(number) - 1)
-					counted.add(number, s, playInBubble(t, memory.Open, s, nil))
+					if counted.add(number, s, playInBubble(t, memory.Open, s, nil)) && *firstOnly {
+						drawn.Store(int64(count))
+					}
+					played.Add(1)
 				}
 			})
 		})
 	}
 	workers.Wait()
+	count = int(played.Load())
 	fmt.Printf("%d histories from seed %d took %v, with GOMAXPROCS=%d\n", count, first, time.Since(began).Round(time.Second), runtime.GOMAXPROCS(0))
 	for _, i := range slices.Sorted(maps.Keys(counted.known)) {
 		fmt.Printf("known, %d times, first in history %d: %s\n", len(counted.known[i]), slices.Min(counted.known[i]), knownFailures[i].what)
@@ -227,6 +236,20 @@ func TestKnownFailures_StillFail(t *testing.T) {
 			shows = slices.ContainsFunc(faults, func(found fault) bool { return known.explains(s, found) })
 		}
 		assert.True(t, shows, "if this is mended, remove it from known.go: %s; its faults are %v", known.what, faults)
+	}
+}
+
+func TestMendedStories_PassInMemoryAndOnRealServers(t *testing.T) {
+	sites := map[string]site.Open{"in memory": memory.Open}
+	if !testing.Short() {
+		sites["on servers"] = startServers(t)
+	}
+	for _, text := range mendedStories {
+		s, err := parse(text)
+		require.NoError(t, err)
+		for name, open := range sites {
+			assert.Empty(t, playInBubble(t, open, s, nil), "%s: %s", name, text)
+		}
 	}
 }
 
