@@ -182,13 +182,17 @@ else
 endif
 
 .PHONY: histories
-histories: ## Draw lives of a service at random, and check the end of each message (ARGS='-histories 2000', ARGS='-against COMMIT', ARGS=-sqs; upgrades: ARGS='-from COMMIT'; sagas: ARGS=-sagas; restores: ARGS=-restores)
-	@$(ENV) -postgres $(if $(filter -sagas -restores,$(ARGS)),-nats) $(filter -sqs,$(ARGS)) -- go run ./test/random/$(or $(patsubst -%,%,$(filter -sagas -restores,$(ARGS))),histories) $(filter-out -sagas -restores,$(ARGS))
+histories: ## Draw the types and deployments of a consumer at random, and check the end of each message (ARGS='-histories 2000', ARGS='-against COMMIT', ARGS=-sqs; upgrades: ARGS='-from COMMIT'; restores: ARGS=-restores)
+	@$(ENV) -postgres $(if $(filter -restores,$(ARGS)),-nats) $(filter -sqs,$(ARGS)) -- go run ./test/random/$(if $(filter -restores,$(ARGS)),restores,histories) $(filter-out -restores,$(ARGS))
 
 .PHONY: world
 world: ## Play the life of a mall in simulated time, with an operator who obeys oncebox (ARGS='-histories 10000 -seed 2', ARGS='-replay "STORY"', ARGS=-real)
 	@go test -c -o .bin/world ./test/random/world
 	@GOGC=400 .bin/world -test.run TestWorld_ $(ARGS)
+
+.PHONY: world/blind
+world/blind: ## Take guards out of the product, one at a time, and see when the world notices (ARGS='-seed 2 pause window')
+	@GOGC=400 go run ./test/random/world/blind $(ARGS)
 
 .PHONY: surroundings
 surroundings: ## Inject database and broker faults into a small shop, and count its effects (ARGS='-only failover')

@@ -54,7 +54,7 @@ var layers = []*layer{
 	core,
 	{
 		name: "postgres", servers: "postgres nats", programs: []programs.Program{programs.PgBouncer, programs.Git},
-		packages: `store/postgres shards test/random/differential test/random/rig/... test/random/histories/... test/random/calls test/random/sagas
+		packages: `store/postgres shards test/random/differential test/random/rig/... test/random/histories/... test/random/calls
 			test/random/restores test/random/world/... test/libraries/avro
 			test/service/handlers test/libraries/databases/... test/libraries/appending test/faults/failover test/measure/growth`,
 		subjects: "store/postgres/... migrations " + ofEveryStore,
@@ -138,13 +138,13 @@ const ofTheLifecycle = "internal/lifecycle internal/rebuild internal/contract/de
 var writtenFor = map[string]map[string]string{
 	ofTheService:            {"test/service": "Test", "test/service/guards": "Test", "test/random/histories": "Test", "test/random/histories/upgrades": "Test", "cmd/internal/design/files": "TestMake_"},
 	"internal/engine/...":   {"test/service/guards": "Test", "consumer": "Test", "consumer/httpguard": "Test"},
-	ofTheLifecycle:          {"test/service/lifecycle": "Test"},
+	ofTheLifecycle:          {"test/service/lifecycle": "Test", "test/random/world": "Test"},
 	"consumer/consumertest": {"test/service": "TestBilling_ TestPayments_", "cmd/internal/design/files": "TestMake_"},
 	"consumer/httpguard":    {"test/http/endpoints": "Test"},
 	"dedup/provider":        {"test/faults/crash": "TestPay_[^O]", "test/random/calls": "Test", "test/random/histories/upgrades": "Test"},
 	"outbox":                {"test/random/order": "Test", "test/e2e": "TestOutbox_ TestRelay_ TestJetStream_ TestSinks_ TestKafkaExactlyOnce_"},
 	"saga":                  {"test/faults/crash": "TestSaga_[^O]", "test/random/calls": "Test", "test/random/histories/upgrades": "Test"},
-	"internal/sagas/...":    {"test/random/sagas": "Test", "test/service": "TestCommand_ TestCompensation_"},
+	"internal/sagas/...":    {"test/random/world": "Test", "test/service": "TestCommand_ TestCompensation_"},
 	"internal/restore/...":  {"test/random/restores": "Test", "test/service": "TestRestore_"},
 	"console":               {"test/operations/console": "Test", "cmd/oncebox": "TestConsole_"},
 	"metrics":               {"test/operations/monitoring": "Test"},
@@ -181,7 +181,6 @@ var shortForms = map[string]string{
 	"test/faults/failover":           "TestRelay_",
 	"test/service/mongodb":           "TestConsumertest_",
 	"test/service/items":             "TestService_On",
-	"test/random/sagas":              "TestSagas_",
 	"test/random/races":              "TestCrowd_",
 	"test/operations/monitoring":     "TestAlerts_CommandsThat",
 	"test/operations/console":        "TestPages_OfAHeldKey",

@@ -38,20 +38,6 @@ func runAgainst(ctx context.Context, commit string, args []string) (err error) {
 	if err := os.Remove(filepath.Join(tree, "test/random/histories/sqs.go")); err != nil {
 		return err
 	}
-	if _, err := os.Stat(filepath.Join(tree, "internal/lifecycle/pause.go")); err != nil {
-		files, _ := filepath.Glob(filepath.Join(tree, "test/random/histories/lifecycle*.go")) // if they stay, the build fails
-		for _, file := range files {
-			if err := os.Remove(file); err != nil {
-				return err
-			}
-		}
-	}
-	if _, err := os.Stat(filepath.Join(tree, "internal/roles/roles.go")); err != nil {
-		const plain = "package main\n\ntype storeRoles = any\n\nfunc rolesOf(of any) any { return of }\n"
-		if err := os.WriteFile(filepath.Join(tree, "test/random/histories/roles.go"), []byte(plain), 0o600); err != nil {
-			return err
-		}
-	}
 	built := filepath.Join(tree, "histories")
 	if err := command(ctx, "go", "build", "-C", tree, "-trimpath", "-ldflags=-s -w", "-o", built, "./test/random/histories"); err != nil {
 		return err

@@ -1,4 +1,5 @@
-// Command histories draws the life of a service at random, and checks what has become of each message.
+// Command histories draws the types, tags and spellings of one consumer at random, changes them in deployments, and checks what has
+// become of each message.
 //
 // A history is a story (story.go) drawn from one seed (draw.go). Deployments that differ in types, tags and settings
 // (deployment.go) start side by side, stop, and are rolled back. Producers send in several spellings (message.go). An
@@ -12,7 +13,6 @@
 //	reordered  a message has passed an earlier one of its key, or an older version has followed a newer one
 //	stalled    the service does not come to rest, a harmless deployment is refused, or a sound message can't be
 //	           run in the end
-//	forbidden  a handler has started in a pause, or for a message from before its consumer's start point
 //
 // A history in which Run has refused a deployment with reason goes on without it, and also counts as refused. A wrong one
 // is printed with its seed, and the shortest of each kind is shrunk. -replay takes the printed story:
@@ -23,16 +23,6 @@
 //
 // With -sqs, FIFO queues carry the stream to its consumers (sqs.go). With -from it checks upgrades of the library instead; see package upgrades.
 //
-// # Lifecycles
-//
-// For every ten histories there is one more in which consumers are paused, start from a point, and are rebuilt (lifecycle.go). It has
-// one type of message, and handlers that publish. Its processes read all the time, and are replaced or killed in mid-work; a kill cuts
-// their connections. A model (lifecycle_model.go) knows what each consumer has to handle, and that a consumer and its rebuilds publish
-// each event once. The last line counts what has happened in them.
-//
-//	make histories ARGS='-histories 1 -lifecycles 100 -workers 12'
-//	make histories ARGS='-replay "lifecycle hold; start A; send m1; rebuild ledger-2; start B; kill A; finish"'
-//
 // # What may happen
 //
 // Later messages may pass a letter that does not hold its key, and a kept message that holds none. After
@@ -41,11 +31,11 @@
 //
 // # What is left out
 //
-// Deployments are services in one process; see test/faults/crash for real kills. Outside lifecycles, they change only while the service
-// is at rest. The databases of a story with shards live it one after the other. A statement stands in for the relay.
+// Pauses, rebuilds, restores and sagas are in package world. Deployments are services in one process, and change only while
+// that is at rest. The databases of a story with shards live it one after the other. A statement stands in for the relay.
 //
 // # Adding to it
 //
 // A trait of a deployment, a spelling or a verb is one entry in the table of its file. Use only the API of a31056e4, so
-// that -against keeps working. sorting.go, sqs.go and lifecycle*.go are the exceptions, and are left out there.
+// that -against keeps working. sorting.go and sqs.go are the exceptions, and are left out there.
 package main

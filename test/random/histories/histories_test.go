@@ -13,25 +13,9 @@ import (
 func TestHistories_EachMessageEndsAsPromised(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	err := run(t.Context(), settings{histories: extent.Of(12, 60), lifecycles: 4, seed: extent.Seed(t), workers: extent.Of(10, 16)}, &out)
+	err := run(t.Context(), settings{histories: extent.Of(12, 60), seed: extent.Seed(t), workers: extent.Of(10, 16)}, &out)
 	require.NoError(t, err, out.String())
-	require.Regexp(t, `handled=[1-9].*\nHISTORIES histories=\d+ refused=\d+ vanished=0 doubled=0 reordered=0 stalled=0 forbidden=0( [a-z-]+=[1-9]\d*){7}\n$`, out.String())
-}
-
-func TestRebuild_PublishesNoEventAgainAfterASweep(t *testing.T) {
-	t.Parallel()
-	for name, story := range map[string]string{
-		"it defers an old message":     "send m1 flaky; days 20; rebuild ledger-2; start A; finish",
-		"the earlier one is paused":    "rebuild ledger-2; start A; pause ledger; send m1; days 20; resume ledger; finish",
-		"the earlier one has a letter": "send m1 broken; read; fix; rebuild ledger-2; start A; days 20; finish",
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			var out strings.Builder
-			err := run(t.Context(), settings{replay: "lifecycle defer; start A; " + story, workers: 1}, &out)
-			require.NoError(t, err, out.String())
-		})
-	}
+	require.Regexp(t, `handled=[1-9].*\nHISTORIES histories=\d+ refused=\d+ vanished=0 doubled=0 reordered=0 stalled=0\n$`, out.String())
 }
 
 // Each story is right, until a trigger makes the database break a promise.
@@ -92,11 +76,9 @@ func TestJudge_LetsARedrivenLetterJoinTheEndOfAHeldKey(t *testing.T) {
 func TestStory_IsReplayedAsItIsPrinted(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(200) {
-		for _, s := range []story{draw(seed), lifecycles.draw(seed)} {
-			again, err := parse(s.String())
-			require.NoError(t, err)
-			require.Equal(t, s.String(), again.String())
-		}
+		again, err := parse(draw(seed).String())
+		require.NoError(t, err)
+		require.Equal(t, draw(seed).String(), again.String())
 	}
 }
 

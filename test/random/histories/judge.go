@@ -12,7 +12,7 @@ import (
 
 type verdict string
 
-const vanished, doubled, reordered, stalled, forbidden verdict = "vanished", "doubled", "reordered", "stalled", "forbidden"
+const vanished, doubled, reordered, stalled verdict = "vanished", "doubled", "reordered", "stalled"
 
 // fault is a broken promise. Its kind names no message, so that it is the same in a shorter story.
 type fault struct {

@@ -53,16 +53,12 @@ type result struct {
 	refused bool
 	warned  bool
 	fates   map[fate]int
-	drawn   map[occasion]int
 	log     string
 	events  []string // the IDs of what its handlers have published
 }
 
 // play plays a story up to its first fault. With shards it does so for two databases.
 func (b *bed) play(ctx context.Context, s story) (result, error) {
-	if isLifecycle(s) {
-		return lifecycles.play(ctx, b, s)
-	}
 	eu, err := b.playIn(ctx, "eu", s)
 	if err != nil || eu.fault != nil || len(eu.events) == 0 {
 		return eu, err

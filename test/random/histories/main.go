@@ -27,7 +27,6 @@ import (
 func main() {
 	var s settings
 	flag.IntVar(&s.histories, "histories", 0, "how many histories to run (default 500, or 1 with -replay)")
-	flag.IntVar(&s.lifecycles, "lifecycles", -1, "how many more to run with pauses, start points and rebuilds; negative: a tenth as many")
 	flag.Uint64Var(&s.seed, "seed", 1, "the seed of the first history; the others follow it")
 	flag.IntVar(&s.workers, "workers", 0, "histories that run at once, each with databases of its own (default 40, or 12 with -from)")
 	flag.IntVar(&s.shrinks, "shrink", 30, "how many kinds of faults to shrink a story for")
@@ -66,7 +65,6 @@ func main() {
 // settings are what a run is asked for.
 type settings struct {
 	histories, workers, shrinks int
-	lifecycles                  int
 	seed                        uint64
 	replay                      string
 	verbose, sqs                bool
@@ -78,17 +76,6 @@ func (s settings) count() int {
 		return max(s.histories, 1)
 	}
 	return cmp.Or(s.histories, 500)
-}
-
-// countLifecycles is how many lifecycles are run besides.
-func (s settings) countLifecycles() int {
-	switch {
-	case lifecycles == nil, s.sqs, s.replay != "":
-		return 0
-	case s.lifecycles < 0:
-		return s.count() / 10
-	}
-	return s.lifecycles
 }
 
 var errWrong = errors.New("not every message has ended as promised")
@@ -103,21 +90,15 @@ func run(ctx context.Context, s settings, out io.Writer) error {
 		}
 		storyOf = func(uint64) story { return given }
 	}
-	s.histories, s.lifecycles = s.count(), s.countLifecycles()
-	total := s.histories + s.lifecycles
+	total := s.count()
 	beds, release, err := openBeds(ctx, min(cmp.Or(s.workers, 40), total))
 	if err != nil {
 		return err
 	}
 	defer release()
-	r := &report{settings: s, out: out, began: time.Now(), verdicts: map[verdict]int{}, fates: map[fate]int{}, drawn: map[occasion]int{}, kinds: map[string]*example{}}
+	r := &report{settings: s, out: out, began: time.Now(), verdicts: map[verdict]int{}, fates: map[fate]int{}, kinds: map[string]*example{}}
 	err = inBeds(ctx, beds, total, func(ctx context.Context, b *bed, i int) error {
-		// Lifecycles mostly wait, so they are spread among the others, and one comes first.
-		begun := func(among int) int { return (among*s.lifecycles + total - 1) / total }
-		if seed := s.seed + uint64(begun(i)); begun(i+1) > begun(i) {
-			return r.try(ctx, b, seed, lifecycles.draw(seed))
-		}
-		seed := s.seed + uint64(i-begun(i))
+		seed := s.seed + uint64(i)
 		b.overSQS = s.sqs
 		return r.try(ctx, b, seed, storyOf(seed))
 	})
@@ -186,7 +167,6 @@ type report struct {
 	warned          int
 	verdicts        map[verdict]int
 	fates           map[fate]int
-	drawn           map[occasion]int
 	kinds           map[string]*example
 }
 
@@ -217,9 +197,6 @@ func (r *report) try(ctx context.Context, b *bed, seed uint64, s story) error {
 	for one, count := range found.fates {
 		r.fates[one] += count
 	}
-	for one, count := range found.drawn {
-		r.drawn[one] += count
-	}
 	if r.verbose {
 		fmt.Fprint(r.out, found.log)
 	}
@@ -243,7 +220,7 @@ func (e *example) shrink(ctx context.Context, b *bed) (err error) {
 	began := time.Now()
 	e.story = script.Shrink(e.story, func(s story) bool {
 		var again result
-		if err == nil && time.Since(began) < shrinkFor && isLifecycle(s) == isLifecycle(e.story) {
+		if err == nil && time.Since(began) < shrinkFor {
 			again, err = b.play(ctx, s)
 		}
 		if again.fault == nil || again.fault.kind != e.fault.kind {
@@ -264,11 +241,8 @@ func (r *report) print(examples []*example) {
 		fmt.Fprintf(r.out, " %s=%d", one, r.fates[one])
 	}
 	fmt.Fprintf(r.out, ". It took %v.\nHISTORIES histories=%d refused=%d", time.Since(r.began).Round(time.Second), r.played, r.refused)
-	for _, one := range []verdict{vanished, doubled, reordered, stalled, forbidden} {
+	for _, one := range []verdict{vanished, doubled, reordered, stalled} {
 		fmt.Fprintf(r.out, " %s=%d", one, r.verdicts[one])
-	}
-	for _, one := range occasions {
-		fmt.Fprintf(r.out, " %s=%d", one, r.drawn[one])
 	}
 	fmt.Fprintln(r.out)
 }

@@ -1,0 +1,110 @@
+package main
+
+// guard is a protection of the product. Its cuts take it out.
+type guard struct {
+	name, without string
+	cuts          []cut
+}
+
+// cut is a statement that is put into a file, before the one place at which that has a text.
+type cut struct{ file, before, statement string }
+
+const (
+	engine   = "internal/engine/"
+	forecast = "store/forecast.go"
+	receiver = "internal/sagas/receiver/receiver.go"
+	entry    = "dedup/provider/entry.go"
+)
+
+var guards = []guard{
+	// Messages and deployments.
+	{"outage", "a request or a leased message is acked while its store is away", []cut{
+		{engine + "leased.go", "event := e.event(EventUnavailable)", "return Outcome{reason: ackDuplicate}"},
+	}},
+	{"turn", "a message passes the deferred ones of its key", []cut{
+		{engine + "deferral.go", "switch {\n\tcase turn.Stale:", "turn.Behind = false"},
+	}},
+	{"version", "an older version runs", []cut{
+		{engine + "deferral.go", "switch {\n\tcase turn.Stale:", "turn.Stale = false"},
+	}},
+	{"no-handler", "a type without a handler is acked", []cut{
+		{engine + "unhandled.go", "c.report(ctx, d)\n\td.lane = lane", "return Outcome{reason: ackUnwanted}"},
+	}},
+	{"contract", "a change of keys is not refused", []cut{
+		{"internal/contract/compare.go", "known := c.Find(now.Terms) >= 0", "return v"},
+	}},
+	{"swept-claim", "a message runs although its claim may have been swept", []cut{
+		{engine + "expiry.go", "d.verdict = dedup.Expired", "continue"},
+	}},
+	{"endpoint", "a request runs again in place of its record", []cut{
+		{engine + "endpoint.go", "return x.verdict == dedup.Retry ||", "return true, nil"},
+	}},
+	{"relay", "what the broker has refused counts as published", []cut{
+		{"outbox/trace.go", "if w.session.config.Tracer == nil || len(results)", "clear(results)"},
+	}},
+
+	// Dead letters.
+	{"reused-key", "the letter of a reused key is forecast to run once the claim is swept", []cut{
+		{forecast, "return !s.Forgotten.IsZero()", "return false"},
+	}},
+	{"done-letter", "the letter of an intent that is done is forecast to run", []cut{
+		{forecast, "switch {\n\tcase s.Claim != nil && !s.Claim.Failed:", "return prospect, until"},
+	}},
+	{"unknown-letter", "a letter whose outcome is unknown is forecast to run", []cut{
+		{forecast, "forgets, effect := remembered(", "return Runs, until"},
+	}},
+
+	// Pauses, start points and rebuilds.
+	{"pause", "a pause is not obeyed", []cut{
+		{engine + "feedback/gate.go", "if closed == g.IsClosed() {", "return false"},
+	}},
+	{"start-point", "a start point is not used", []cut{
+		{"internal/contract/deployment/outset.go", "if stored := all.outsets[one.Name]; stored != nil && stored.isIn", "continue"},
+	}},
+	{"rebuild", "a rebuild publishes for every message", []cut{
+		{engine + "lineage.go", "if b.lineage == nil {", "return run"},
+	}},
+	{"rebuild-swept", "a rebuild publishes for a message whose claim was swept", []cut{
+		{engine + "lineage.go", "if old && !unfinished", "old = false"},
+	}},
+	{"rebuild-first", "a consumer publishes for a message that its rebuild has had first", []cut{
+		{engine + "lineage.go", `name := digest("oncebox lineage 1"`, "return false, nil"},
+	}},
+
+	// Calls to the bank.
+	{"provider-key", "each try has a provider key of its own", []cut{
+		{entry, `if e.Key == "" {`, `e.Key = call.Key + now.Format("-150405.000000")`},
+	}},
+	{"window", "a call is repeated after the provider has forgotten it", []cut{
+		{entry, "fate := e.Fate()\n\tswitch {", "e.FirstAt = now"},
+		{engine + "recovery.go", "if o.lease.Age+l.config.HandlerTimeout <=", "o.lease.Age = 0"},
+	}},
+	{"finding", "the handler runs again although the reconciler has found its effect", []cut{
+		{engine + "recovery.go", "e.answer, e.finding = found.answer, found", "return l.run(ctx, e, o, true)"},
+		{entry, "fate := e.Fate()\n\tswitch {", "e.FirstAt = now"},
+	}},
+
+	// Sagas.
+	{"needless-undo", "a compensation runs although its command has not", []cut{
+		{receiver, "var result []byte\n\tvar book", `needed, of = true, []byte("{}")`},
+	}},
+	{"late-command", "a command runs after its compensation", []cut{
+		{receiver, "if found, err = engine.UndoerOf(c.Engine).Undo(",
+			"if has, _ := c.endings().Has(ctx, c.to.Action()); !has { return ending.Ending{State: ending.WithoutEffect}, found, nil }"},
+	}},
+	{"early-event", "an event that comes before its step is acked", []cut{
+		{"sagas.go", "return engine.Waits(early, early.After)", "return nil"},
+	}},
+
+	// Restores.
+	{"lost-record", "a payment whose record may be lost is made again", []cut{
+		{engine + "restore.go", "old := state.Doubts(l.causedAt(", "return false, nil"},
+	}},
+	{"lost-run", "a saga goes on as if it had had no lost run", []cut{
+		{"saga/lostrun.go", "if err != nil || !restore.Origin(ctx).Before(until) {", "return lostRun{}, err"},
+	}},
+	{"event-id", "an event gets another ID in a replay", []cut{
+		{"store/transactional.go", "if one.ID == \"\" {\n\t\t\tone.ID = dedup.NewMessageID",
+			`if one.ID == "" { one.ID = fmt.Sprint(time.Now().UnixNano(), m.Claim, m.derived); m.derived++ }`},
+	}},
+}
