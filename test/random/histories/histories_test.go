@@ -73,6 +73,13 @@ func TestJudge_LetsARedrivenLetterJoinTheEndOfAHeldKey(t *testing.T) {
 	require.NoError(t, run(t.Context(), settings{replay: story, histories: 1, workers: 1}, &out), out.String())
 }
 
+func TestJudge_LetsMessagesPassOneWhoseTypeHasNeverHadAHandler(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	const story = "start A hold; send m1; resend m1 untyped keyed; read all; send m2 CreditedV2; send m3; finish"
+	require.NoError(t, run(t.Context(), settings{replay: story, histories: 1, workers: 1}, &out), out.String())
+}
+
 func TestStory_IsReplayedAsItIsPrinted(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(200) {
