@@ -55,6 +55,11 @@ func (w *world) deploy(s step) {
 	if db == w.homes["shop"] && !s.Has("hold") {
 		w.ledger.endHolding()
 	}
+	for _, r := range w.readers(w.program) {
+		if s.Has("lanes") && w.homes[r.service] == db {
+			w.site.PrepareLanes(r.name, r.topic)
+		}
+	}
 	w.restart(db, s.Has("roll"))
 }
 

@@ -43,6 +43,11 @@ var knownFailures = []knownFailure{
 		texts: []string{"a line of billing is booked twice", "a line of mailer is booked twice"},
 		needs: "resend|reuse unreadable 120h|240h|960h",
 		story: "open mall forever; send o1; sleep 120h; resend o1 unreadable; sleep 120h",
+	}, {
+		what:  "a killed deployment counts as the last one days later, so a rebuild is refused for its former keys",
+		texts: []string{"a harmless deployment is refused"},
+		needs: "kill rekey rebuild",
+		story: "kill payments 14; rekey billing; sleep 240h; rebuild billing",
 	},
 
 	// A saga decides alone.

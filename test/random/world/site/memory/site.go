@@ -122,6 +122,7 @@ func (s *simulation) IsRead(group, topic string) bool {
 }
 
 func (s *simulation) Rewind(group, topic string, to time.Time) { s.log.Rewind(group, topic, to) }
+func (*simulation) PrepareLanes(string, string)                {}
 func (s *simulation) BrokerAway(away bool)                     { s.log.SetAway(away) }
 func (*simulation) Sleep(length time.Duration)                 { time.Sleep(length) }
 func (*simulation) Close()                                     {}

@@ -141,3 +141,15 @@ func (s *streams) Rewind(group, topic string, to time.Time) {
 		must(stream.CreateConsumer(ctx, config))
 	}
 }
+
+func (s *streams) PrepareLanes(group, topic string) {
+	ctx, stream := context.Background(), s.stream(topic)
+	durable, err := stream.Consumer(ctx, group)
+	if errors.Is(err, jetstream.ErrConsumerNotFound) {
+		return
+	}
+	if config := must(durable, err).CachedInfo().Config; config.PriorityPolicy != jetstream.PriorityPolicyPinned {
+		config.PriorityPolicy, config.PriorityGroups, config.PinnedTTL = jetstream.PriorityPolicyPinned, []string{"lanes"}, 10*time.Second
+		must(stream.UpdateConsumer(ctx, config))
+	}
+}
