@@ -223,6 +223,7 @@ type Settings struct {
 	KeysMayChange bool
 	// Beside names consumers of other services that handle the same types of this topic, and that this one does not replace. While such
 	// a service is down, Run can't tell a second consumer from a renamed one, and refuses it. The setting allows nothing else, and can stay.
+	// Defaults to none.
 	Beside []string
 	// AnswerTopic is where the commands of a saga are answered if they name no topic, as those from release e0af4f26 and earlier.
 	// Defaults to none, and [HandleCommand] then makes dead letters of them.
