@@ -280,7 +280,9 @@ func TestStore_FollowsASentinelsFailover(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(sentinel.Kill)
 	client := closing(t, goredis.NewFailoverClient(&goredis.FailoverOptions{MasterName: redisd.SentinelName, SentinelAddrs: []string{sentinel.Address()}}))
-	survives(t, open(t, client, redis.Config{Keeps: redis.ByReplicas(1)}), primary.Kill)
+	// Either replica may be promoted, so both must have each claim. Afterwards only one is left.
+	config := redis.Config{Prefix: "shop", Keeps: redis.ByReplicas(2)}
+	survives(t, open(t, client, config), primary.Kill, open(t, client, redis.Config{Prefix: config.Prefix, Keeps: redis.ByReplicas(1)}))
 }
 
 func TestStore_FollowsAClustersFailover(t *testing.T) {
