@@ -1,7 +1,6 @@
 package httpguard
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -156,7 +155,7 @@ func (g *Guard) record(into *recording, next http.Handler, r *http.Request) (sto
 type intent struct {
 	consumer.Request
 	// former is the fingerprint that earlier releases stored for it, if that differs. They ignored Config.Fields in a
-	// body above dedup.MaxJSONBytes, and compared forms byte for byte.
+	// body above dedup.MaxJSONBytes.
 	former dedup.Fingerprint
 	// large means that its body exceeds largeBody.
 	large bool
@@ -175,11 +174,10 @@ func (g *Guard) read(r *http.Request) (request intent, refused *problem) {
 		return request, g.problemOf(dedup.RetryAfter(store.ErrFlooded, time.Minute))
 	}
 	var err error
-	sorted := sortedForm(r, body)
-	if request.Fingerprint, err = g.fingerprint(r, sorted, len(body)); err != nil {
+	if request.Fingerprint, err = g.fingerprint(r, body, len(body)); err != nil {
 		return request, g.problemOf(err)
 	}
-	if len(body) > dedup.MaxJSONBytes && len(g.config.Fields) > 0 || !bytes.Equal(sorted, body) {
+	if len(body) > dedup.MaxJSONBytes && len(g.config.Fields) > 0 {
 		if former, err := g.fingerprint(r, body, dedup.MaxJSONBytes); err == nil && !former.Equal(request.Fingerprint) {
 			request.former = former
 		}
