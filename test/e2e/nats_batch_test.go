@@ -94,7 +94,7 @@ func TestNATS_OnePoisonMessageAmongAHundredCostsItsNeighboursNothing(t *testing.
 	b.onceEach(append(numbered(50), numbered(101)[51:]...)...)
 	require.Equal(t, map[string]int{"exhausted": 1}, b.letters())
 	require.Equal(t, map[string]int{"transient": 3}, b.attempts(), "the others have none")
-	require.Less(t, b.transactions(), 60, "they share transactions; how many depends on the load, since a batch gives way")
+	require.Less(t, b.transactions(), 20)
 	require.Equal(t, 101+2, stream.deliveries(t), "only the poison came again")
 }
 
