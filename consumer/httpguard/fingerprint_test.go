@@ -1,6 +1,7 @@
 package httpguard_test
 
 import (
+	"context"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -13,8 +14,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/httpguard"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
 )
 
 // with changes the media type and the body of a request.
@@ -27,6 +30,55 @@ func with(media, body string) func(*http.Request) {
 
 func target(path, query string) func(*http.Request) {
 	return func(r *http.Request) { r.URL.Path, r.URL.RawQuery = path, query }
+}
+
+func plainForm(body string) func(*http.Request) {
+	return with("application/x-www-form-urlencoded", body)
+}
+
+// parts makes a multipart form of fields such as "a=1".
+func parts(boundary string, fields ...string) func(*http.Request) {
+	var body strings.Builder
+	for _, field := range fields {
+		name, value, _ := strings.Cut(field, "=")
+		fmt.Fprintf(&body, "--%s\r\nContent-Disposition: form-data; name=%q\r\n\r\n%s\r\n", boundary, name, value)
+	}
+	return with("multipart/form-data; boundary="+boundary, body.String()+"--"+boundary+"--\r\n")
+}
+
+// Release d158059e stored the digest of a form's bytes.
+func TestMiddleware_AFormThatWasStoredUnsortedIsKnownAgain(t *testing.T) {
+	t.Parallel()
+	for digest, form := range map[string]func(*http.Request){
+		"01b8f94b5d28a98ee3e4fa90e1dc7f2a0b79e6d67f86a58cfb18dadd7be049cb1f": plainForm("b=2&a=1"),
+		"015e82592d20175eb6e148d60b563c4431f72e5d70a9c52943d0bde6d345ef0b69": parts("b1", "b=2", "a=1"),
+	} {
+		b := setup(t, nil)
+		stored, err := hex.DecodeString(digest)
+		require.NoError(t, err)
+		request := consumer.Request{Key: dedup.Key{Scope: "ada", ID: key}}
+		request.Fingerprint, err = dedup.FingerprintFrom(stored)
+		require.NoError(t, err)
+		release, err := consumer.NewLeased(b.store, consumer.LeasedConfig{Config: consumer.Config{Name: "charges", Key: consumer.NoMessages()}, Recovery: consumer.Manual()})
+		require.NoError(t, err)
+		_, err = release.Do(t.Context(), request, func(context.Context) (store.Answer, error) { return store.Answer{Code: http.StatusAccepted}, nil })
+		require.NoError(t, err)
+
+		require.Equal(t, http.StatusAccepted, b.send(order(key, form), b.charge).Code)
+		b.charged(0)
+	}
+}
+
+// Releases a31056e4 to d158059e compare the last 16 bytes of such a fingerprint with the start of their own digest.
+func TestMiddleware_AnUnsortedFormIsStoredSoThatEarlierReleasesKnowItsRetry(t *testing.T) {
+	t.Parallel()
+	b := setup(t, nil)
+	b.send(order(key, plainForm("b=2&a=1")), b.charge)
+	records, err := b.store.ListRecords(t.Context(), store.RecordQuery{Consumer: "charges", Which: store.ChooseCompleted}, 1)
+	require.NoError(t, err)
+	held, err := b.store.Find(t.Context(), records[0].ClaimID, "ada")
+	require.NoError(t, err)
+	require.Equal(t, "01ff7479706564"+"8cf865a13c78aa84c925"+"b8f94b5d28a98ee3e4fa90e1dc7f2a0b", hex.EncodeToString(held.Record.Fingerprint.Bytes()))
 }
 
 func TestMiddleware_KnowsARequestAgain(t *testing.T) {
@@ -51,6 +103,18 @@ func TestMiddleware_KnowsARequestAgain(t *testing.T) {
 		"other query":                 {target("/a", "x=1"), target("/a", "x=2"), false},
 		"query that can't be read":    {target("/a", "x=1;y"), target("/a", "x=2;y"), false},
 		"form with another separator": {form("b1", "100"), form("b2", "100"), true},
+		"form in another order":       {plainForm("b=2&a=x+y"), plainForm("a=x%20y&b=2"), true},
+		"form that was sorted first":  {plainForm("a=1&b=2"), plainForm("b=2&a=1"), true},
+		"form that is sorted second":  {plainForm("b=2&a=1"), plainForm("a=1&b=2"), true},
+		"form that is never sorted":   {plainForm("b=2&c=3&a=1"), plainForm("c=3&a=1&b=2"), true},
+		"unsorted forms that differ":  {plainForm("b=2&a=1"), plainForm("b=3&a=1"), false},
+		"form with values swapped":    {plainForm("b=2&a=1"), plainForm("a=2&b=1"), false},
+		"form with a list turned":     {plainForm("a=1&a=2"), plainForm("a=2&a=1"), false},
+		"form that can't be read":     {plainForm("a=%&b=1"), plainForm("a=%%&b=1"), false},
+		"JSON that is called a form":  {plainForm(`{"a": "x+y"}`), plainForm(`{"a": "x y"}`), false},
+		"parts in another order":      {parts("b1", "c=3", "a=1", "b=2"), parts("b2", "b=2", "c=3", "a=1"), true},
+		"parts with values swapped":   {parts("b1", "b=2", "a=1"), parts("b2", "b=1", "a=2"), false},
+		"parts with a list turned":    {parts("b1", "b=0", "a=1", "a=2"), parts("b2", "b=0", "a=2", "a=1"), false},
 		"form with another value":     {form("b1", "100"), form("b2", "101"), false},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package httpguard
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -181,6 +182,13 @@ func (g *Guard) read(r *http.Request) (request intent, refused *problem) {
 		if former, err := g.fingerprint(r, body, dedup.MaxJSONBytes); err == nil && !former.Equal(request.Fingerprint) {
 			request.former = former
 		}
+	}
+	if sorted := sortedForm(r, body); !bytes.Equal(sorted, body) {
+		usual, err := g.fingerprint(r, sorted, len(sorted))
+		if err != nil {
+			return request, g.problemOf(err)
+		}
+		request.Fingerprint = engine.Respelled(request.Fingerprint, usual)
 	}
 	return request, nil
 }

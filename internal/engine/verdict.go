@@ -85,6 +85,29 @@ func (m typedFingerprint) contradicts(other typedFingerprint) bool {
 	return m.hasContent() && other.hasContent() && subtle.ConstantTimeCompare(m.content[:], other.content[:]) == 0
 }
 
+// Respelled returns the fingerprint of a call that clients spell in several ways, from those of the call as it was sent and in its usual
+// spelling. It matches every call with one of the two. The usual one takes the place of a type and a handler, so the releases from
+// a31056e4 to d158059e compare only the call as it was sent, as they do with their own records.
+func Respelled(asSent, usual dedup.Fingerprint) dedup.Fingerprint {
+	start := contentOf(usual)
+	made, _ := typedFingerprint{[6]byte(start[:]), [4]byte(start[6:]), contentOf(asSent)}.fingerprint() // it has the right length
+	return made
+}
+
+// isRespelling reports whether two fingerprints match, of which one or both are from [Respelled].
+func isRespelling(a, b dedup.Fingerprint) bool {
+	first, firstHasParts := splitFingerprint(a)
+	second, secondHasParts := splitFingerprint(b)
+	usual := func(m typedFingerprint, hasParts bool) []byte {
+		if hasParts {
+			return slices.Concat(m.typ[:], m.handler[:])
+		}
+		return m.content[:len(m.typ)+len(m.handler)]
+	}
+	return (firstHasParts || secondHasParts) &&
+		(!first.contradicts(second) || subtle.ConstantTimeCompare(usual(first, firstHasParts), usual(second, secondHasParts)) == 1)
+}
+
 // comparesContent reports whether the delivery has a fingerprint apart from its type and its handler.
 func (d *delivery) comparesContent() bool {
 	m, _ := splitFingerprint(d.claim.Fingerprint)
@@ -118,6 +141,9 @@ func (c *Core) reused(d *delivery) error {
 
 // decide is [dedup.Decide] for fingerprints that may have a type or a handler.
 func (c *Core) decide(ctx context.Context, d *delivery, held dedup.Record, now time.Time) dedup.Verdict {
+	if d.isCall() && isRespelling(held.Fingerprint, d.claim.Fingerprint) {
+		return dedup.Decide(held, dedup.Fingerprint{}, now)
+	}
 	theirs, typed := splitFingerprint(held.Fingerprint)
 	k := &d.kind
 	if !typed && !theirs.hasHandler() && k.name == "" && d.to.Name == "" {
