@@ -296,6 +296,9 @@ func (c *core) settingsOf(name string, recovery *consumer.Recovery) (*Settings, 
 	if settings.Republish && settings.Rebuilds == "" {
 		wrong = append(wrong, errors.New("Republish: needs Rebuilds"))
 	}
+	if slices.Contains(settings.Beside, name) {
+		wrong = append(wrong, errors.New("Beside: names the consumer itself, which would hide its rename; list only those of other services"))
+	}
 	if settings.Batch < 0 {
 		wrong = append(wrong, fmt.Errorf("Batch: %d is negative", settings.Batch))
 	}

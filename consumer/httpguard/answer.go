@@ -1,11 +1,13 @@
 package httpguard
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/engine"
@@ -48,21 +50,35 @@ func (m *recording) answer(omitted map[string]bool) store.Answer {
 }
 
 // keepingHeaders is for an answer of more than limit bytes, of which a store would keep only the status. In place of its body it
-// puts the problem that a retry gets, so that headers such as Location are stored too. Any other answer stays as it is.
+// puts the problem that a retry gets, so that headers such as Location are stored too, as many as fit. Any other answer stays as it is.
 func keepingHeaders(answer store.Answer, limit int) store.Answer {
 	if answer.Omitted == "" && engine.AnswerBytes(answer) <= limit {
 		return answer
 	}
 	header := maps.Clone(http.Header(answer.Header))
 	maps.DeleteFunc(header, func(name string, _ []string) bool { return isAboutBody(name) })
-	if len(header) == 0 {
-		return answer
-	}
+	own := slices.SortedFunc(maps.Keys(header), func(a, b string) int {
+		return cmp.Or(cmp.Compare(burdenOf(b, header[b]), burdenOf(a, header[a])), cmp.Compare(a, b))
+	})
 	short := store.Answer{Code: answer.Code, Header: header, Body: notKept(answer.Code).render(header)}
-	if engine.AnswerBytes(short) > limit {
-		return answer
+	for _, name := range own {
+		if engine.AnswerBytes(short) <= limit {
+			return short
+		}
+		delete(header, name)
 	}
-	return short
+	return answer
+}
+
+// burdenOf says which header gives way first: the largest, but Location last.
+func burdenOf(name string, values []string) (bytes int) {
+	if strings.EqualFold(name, "Location") {
+		return -1
+	}
+	for _, value := range values {
+		bytes += len(name) + len(value)
+	}
+	return bytes
 }
 
 // failed is the error for an unsuccessful status.

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strconv"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -152,6 +153,17 @@ func TestMiddleware_ALargeAnswerKeepsTheHeadersThatAreNotAboutItsBody(t *testing
 			}, again.Header())
 		}
 	}
+}
+
+func TestMiddleware_ALargeAnswerKeepsLocationBeforeOtherHeaders(t *testing.T) {
+	t.Parallel()
+	b, location := setup(t, func(config *httpguard.Config) { config.Answers.MaxBytes = 1024 }), "/"+strings.Repeat("l", 500)
+	b.send(order(key, nil), func(w http.ResponseWriter, _ *http.Request) {
+		maps.Copy(w.Header(), http.Header{"Location": {location}, "Etag": {`"1"`}, "Content-Security-Policy": {strings.Repeat("p", 400)}})
+		_, _ = w.Write(make([]byte, 5000))
+	})
+	again := b.send(order(key, nil), b.charge).Header()
+	require.Equal(t, []string{location, `"1"`, ""}, []string{again.Get("Location"), again.Get("Etag"), again.Get("Content-Security-Policy")})
 }
 
 func TestMiddleware_ALargeAnswerThatIsNotRecordedNeverComesWhole(t *testing.T) {

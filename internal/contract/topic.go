@@ -23,6 +23,9 @@ type Neighbour struct {
 	Next *Terms
 	// Rebuilt names the consumers of which it is a rebuild.
 	Rebuilt []string
+
+	// replaced means that it has last run with a consumer of the service that starts.
+	replaced bool
 }
 
 // CompareTopic holds the types that a start gains against the other consumers of its topic, and adds what it finds to v.
@@ -32,6 +35,9 @@ func (c *Contract) CompareTopic(v *Verdict, name string, now Start, all []Neighb
 		if other.latest(now.ReadsAs) == nil {
 			continue
 		}
+		other.replaced = slices.ContainsFunc(other.Last().With, func(with string) bool {
+			return with == name || slices.ContainsFunc(all, func(one Neighbour) bool { return one.Name == with && one.Next != nil })
+		})
 		gained := slices.DeleteFunc(other.shares(now.Terms), func(typ shared) bool {
 			return c.keeps(typ.as, now.Terms, now.At) || other.hasSuccessor(typ, now, all)
 		})
@@ -66,9 +72,10 @@ func (c *Contract) CompareTopic(v *Verdict, name string, now Start, all []Neighb
 	}
 }
 
-// isBeside reports whether a start says that it runs beside a neighbour. Two consumers of one group would each get only some messages.
+// isBeside reports whether a start says that it runs beside a neighbour, and may be right. Two consumers of one group would each get only
+// some messages.
 func (n Neighbour) isBeside(now Start) bool {
-	return slices.Contains(now.Beside, n.Name) && !n.hasGroupOf(now)
+	return slices.Contains(now.Beside, n.Name) && !n.hasGroupOf(now) && !n.replaced
 }
 
 func (n Neighbour) hasGroupOf(now Start) bool { return now.Group != "" && now.Group == n.Last().Group }
@@ -78,7 +85,7 @@ func (n Neighbour) howToRunBeside(now Start) string {
 	switch {
 	case n.hasGroupOf(now):
 		return " If both are to run, each needs a Group of its own."
-	case n.isBeside(now):
+	case n.isBeside(now), n.replaced:
 		return ""
 	}
 	return fmt.Sprintf(" If both are to run, Configure Beside: []string{%q}.", n.Name)
@@ -173,17 +180,15 @@ func (n Neighbour) hasLeft(typ shared, name string, now Start, all []Neighbour) 
 	case n.isBeside(now), isSeries(name, n.Name), n.wasPreview(typ.theirs, now, all):
 		return false
 	}
-	inService := func(with string) bool {
-		return with == name || slices.ContainsFunc(all, func(one Neighbour) bool { return one.Name == with && one.Next != nil })
-	}
 	ended := !slices.ContainsFunc(n.Deployments, func(d Deployment) bool { return !d.Reported && !d.hasEnded(now.At) }) && n.IsSigned()
-	return ended || slices.ContainsFunc(n.Last().With, inService) // this service replaces the one that had it
+	return ended || n.replaced
 }
 
-// wasPreview reports whether a neighbour has only run briefly, beside an older consumer that still handles the type.
+// wasPreview reports whether a neighbour has only run briefly, beside an older consumer that still handles the type. One
+// that the start names as another service's does not count.
 func (n Neighbour) wasPreview(typ string, now Start, all []Neighbour) bool {
 	return !n.lasts() && slices.ContainsFunc(all, func(older Neighbour) bool {
-		if older.Last() == nil || !older.Since.Before(n.Since) {
+		if older.Last() == nil || !older.Since.Before(n.Since) || slices.Contains(now.Beside, older.Name) {
 			return false
 		}
 		if older.Next != nil {

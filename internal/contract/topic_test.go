@@ -129,6 +129,17 @@ func TestCompareTopic_BesideAllowsNothingElse(t *testing.T) {
 		"a move in two steps":     func(s *scene) { s.stop(); s.billing.Sign(handling("billing", "Placed")).See(noon) },
 		"the other's group":       func(s *scene) { s.now.Group = "billing" },
 		"a rename of a third one": func(s *scene) { s.stop(); s.billing.Name = "paying" },
+		"a rename of a young third one": func(s *scene) {
+			s.stop()
+			older := running(handling("billing", "Returned"))
+			s.billing.Name, older.Since = "paying", noon.Add(-time.Hour)
+			s.others = []contract.Neighbour{{Contract: older, Name: "billing"}}
+		},
+		"a rename in a service that keeps another consumer": func(s *scene) {
+			s.stop()
+			s.billing.Last().With = []string{"mailing"}
+			s.others = []contract.Neighbour{{Contract: new(contract.Contract), Name: "mailing", Next: new(handling("mailing", "Canceled"))}}
+		},
 	} {
 		s := newScene()
 		s.now.Beside = []string{"billing"}

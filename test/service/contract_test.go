@@ -84,6 +84,10 @@ func TestContract_ASecondServiceStartsWhileTheFirstIsDown(t *testing.T) {
 	hasRun(second)
 	moved := func(s *oncebox.Service[pgx.Tx]) { oncebox.Handle(s, "billing", "sales", notePlaced) }
 	require.ErrorContains(t, b.refusalOf(moved, beside), `now reads "sales"`, "the setting allows nothing else")
+	shared := func(s *oncebox.Service[pgx.Tx]) {
+		s.Configure(func(c *oncebox.Settings) { c.Beside = []string{"auditing", "billing"} })
+	}
+	require.ErrorContains(t, b.refusalOf(billsOrders, shared), "Beside: names the consumer itself")
 }
 
 // reads adds a consumer of "orders" that does nothing with a T.
