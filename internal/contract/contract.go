@@ -165,6 +165,8 @@ func (d Deployment) follows(other Deployment) bool {
 	case d.Runs() != other.Runs():
 		return d.Runs()
 	case d.Seen.IsZero(), other.Seen.IsZero(), d.Reported, other.Reported:
+	case d.Stopped != other.Stopped && d.Seen.Sub(other.Seen).Abs() >= endsAfter: // the silent one was killed, if it has not stopped
+		return d.Seen.After(other.Seen)
 	case d.Stopped != other.Stopped:
 		return other.Stopped
 	case d.Stopped && !d.Seen.Equal(other.Seen):

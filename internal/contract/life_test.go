@@ -54,6 +54,16 @@ func TestRenew_OnlySilenceBesideOthersEndsADeployment(t *testing.T) {
 	require.True(t, c.IsNews(standby))
 }
 
+func TestLast_IsNotAKilledDeploymentThatALaterOneHasOutlasted(t *testing.T) {
+	t.Parallel()
+	old, later := first().Terms, withType("Refunded", `"id"`).Terms
+	for stoppedAfter, last := range map[time.Duration]int{time.Minute: 0, time.Hour: 1} {
+		c := running(old, later)
+		c.Stop(later, noon.Add(stoppedAfter))
+		require.Same(t, &c.Deployments[last], c.Last(), stoppedAfter)
+	}
+}
+
 func TestRenew_NamesATopicThatNobodyReadsAnyMore(t *testing.T) {
 	t.Parallel()
 	moved := changed(func(s *start, _ *typ) { s.Topic = "sales" }).Terms

@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/internal/erased"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/store"
 )
@@ -66,10 +67,10 @@ func (c *Core) skipForeignRedrive(ctx context.Context, d *delivery) Outcome {
 	case fate == awaited:
 		return c.retryLater(ctx, d, d.event(EventBusy), Waits(errNoAddresseeYet, addresseePause))
 	case fate == orphaned:
-		return c.quarantine(ctx, d, dedup.ClassPermanent, fmt.Errorf("it was redriven for consumer %s, which has been silent since this one began: "+
+		return c.quarantine(ctx, d, dedup.ClassPermanent, fmt.Errorf(parked.Foreign+"%s, which has been silent since this one began: "+
 			"if this is that consumer's new name, redrive this letter; if not, drop it", sent.Consumer))
 	case fate == untaken:
-		return c.quarantine(ctx, d, dedup.ClassPermanent, fmt.Errorf("it was redriven for consumer %s, which has not come for it: "+
+		return c.quarantine(ctx, d, dedup.ClassPermanent, fmt.Errorf(parked.Foreign+"%s, which has not come for it: "+
 			"if this is that consumer's new name, redrive this letter; if not, drop it", sent.Consumer))
 	}
 	d.verdict = dedup.Replay

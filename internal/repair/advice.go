@@ -20,6 +20,7 @@ const (
 	IfCauseFixed     Premise = "the cause of the failure, or of the pause, is fixed"
 	IfKeyFixed       Premise = "the consumer now finds a key in the message, which is no copy of one whose claim is swept"
 	IfSentAgain      Premise = "the message is a retry, or the producer has sent it again with a key of its own"
+	IfNotRenamed     Premise = "the consumer is not the one for which the message was redriven, under a new name"
 	IfBookedByHand   Premise = "the books are put right by hand"
 	IfNoEffect       Premise = "the intent is known to have had no effect"
 	IfOutcomeUnknown Premise = "nobody can tell whether the intent has taken effect"

@@ -24,6 +24,9 @@ func forLetters(st *roles.Store, one store.Forecast, which Letters) Advice {
 	if triage.IsMissedBySaga(one.Letter) {
 		return Advice{IfBookedByHand, Drop{Letters: which}}
 	}
+	if one.Prospect == store.Runs && parked.IsForeign(one.Letter.Reason) {
+		return Advice{IfNotRenamed, Drop{Letters: which}}
+	}
 	switch one.Prospect {
 	case store.AlreadyDone, store.Undone:
 		return Advice{Action: Drop{Letters: which}}
@@ -80,6 +83,7 @@ func LetterText(advice Advice) string {
 		IfCauseFixed:   {"fix the cause, then: ", "cause is fixed"},
 		IfKeyFixed:     {"fix the producer, or Config.Key, then: ", "key is fixed"},
 		IfSentAgain:    {"unless it is a retry, have it sent again with a key of its own, then: ", "sent again"},
+		IfNotRenamed:   {"redrive it only if this is that consumer's new name; if not: ", "for another consumer"},
 		IfBookedByHand: {"put the books right by hand, then: ", "put right by hand"},
 		IfNoEffect:     {"it may have been handled long ago: look for its effect; if there is none: ", "has no effect"},
 	}[advice.If]

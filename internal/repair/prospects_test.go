@@ -30,3 +30,11 @@ func TestForLetter_NeverAdvisesToRunTheRetryUnderAReusedKey(t *testing.T) {
 		require.Contains(t, repair.LetterText(advice), "unless it is a retry")
 	}
 }
+
+func TestForLetter_DoesNotJustAdviseToRunTheCopyOfAnotherConsumer(t *testing.T) {
+	t.Parallel()
+	letter := store.StoredLetter{DeadLetter: store.DeadLetter{Class: dedup.ClassPermanent, Reason: "it was redriven for consumer billing, which has not come for it"}}
+	advice := repair.ForLetter(new(roles.Store), store.Forecast{Letter: letter, Prospect: store.Runs})
+	require.IsType(t, repair.Drop{}, advice.Action)
+	require.Contains(t, repair.LetterText(advice), "only if this is that consumer's new name")
+}

@@ -1,4 +1,4 @@
-// Package parked has the reasons for which a leased intent waits for an operator, where commands must recognise them.
+// Package parked has the reasons for which an intent waits for an operator, where commands must recognise them.
 package parked
 
 import (
@@ -14,6 +14,8 @@ const (
 	Superseded = "a later version of its entity was applied, so it is neither repeated nor booked; an earlier run may have taken effect"
 	// HandedOver is the reason of a generation that a takeover has ended. The next one keeps its attempts.
 	HandedOver = "handed over: it had no effect, and another handler is to run it"
+	// Foreign comes before the name of the consumer for which a copy was redriven, in the letter of one that may be its successor.
+	Foreign = "it was redriven for consumer "
 
 	// Swept follows the reason of [Restored] if the record may also have been swept, long before.
 	Swept = "; it is older than its retention, so it may also have taken effect long before"
@@ -39,6 +41,9 @@ func RestoredUntil(reason string) time.Time {
 
 // IsUnbooked reports whether the reason of a record or a letter begins with [Unbooked].
 func IsUnbooked(reason string) bool { return strings.HasPrefix(reason, Unbooked) }
+
+// IsForeign reports whether it begins with [Foreign].
+func IsForeign(reason string) bool { return strings.HasPrefix(reason, Foreign) }
 
 // IsSuperseded reports whether it begins with [Superseded].
 func IsSuperseded(reason string) bool { return strings.HasPrefix(reason, Superseded) }
