@@ -182,8 +182,8 @@ else
 endif
 
 .PHONY: histories
-histories: ## Draw the types and deployments of a consumer at random, and check the end of each message (ARGS='-histories 2000', ARGS='-against COMMIT', ARGS=-sqs; upgrades: ARGS='-from COMMIT'; restores: ARGS=-restores)
-	@$(ENV) -postgres $(if $(filter -restores,$(ARGS)),-nats) $(filter -sqs,$(ARGS)) -- go run ./test/random/$(if $(filter -restores,$(ARGS)),restores,histories) $(filter-out -restores,$(ARGS))
+histories: ## Draw the types and deployments of a consumer at random, and check the end of each message (ARGS='-histories 2000', ARGS='-against COMMIT', ARGS=-sqs; upgrades: ARGS='-from COMMIT')
+	@$(ENV) -postgres $(filter -sqs,$(ARGS)) -- go run ./test/random/histories $(ARGS)
 
 .PHONY: world
 world: ## Play the life of a mall in simulated time, with an operator who obeys oncebox (ARGS='-histories 10000 -seed 2', ARGS='-replay "STORY"', ARGS=-real)

@@ -54,8 +54,8 @@ var layers = []*layer{
 	core,
 	{
 		name: "postgres", servers: "postgres nats", programs: []programs.Program{programs.PgBouncer, programs.Git},
-		packages: `store/postgres shards test/random/differential test/random/rig/... test/random/histories/... test/random/calls
-			test/random/restores test/random/world/... test/libraries/avro
+		packages: `store/postgres shards test/random/differential test/random/rig/... test/random/histories/...
+			test/random/world/... test/libraries/avro
 			test/service/handlers test/libraries/databases/... test/libraries/appending test/faults/failover test/measure/growth`,
 		subjects: "store/postgres/... migrations " + ofEveryStore,
 	},
@@ -68,7 +68,7 @@ var layers = []*layer{
 		name: "brokers", servers: allBrokers + " sqs", programs: forBrokers,
 		packages: `consumer/kafka consumer/amqp consumer/sqlqueue consumer/redis outbox/sink/...
 			test/e2e test/e2e/redrive test/service test/service/pb test/service/guards test/service/lifecycle
-			test/faults/crash test/faults/surroundings test/random/order test/operations/logs`,
+			test/faults/crash test/faults/surroundings/... test/random/order test/operations/logs`,
 		subjects: `broker/... consumer/kafka consumer/nats consumer/amqp consumer/sqlqueue consumer/redis consumer/internal/subscription
 			consumer/sqs outbox/sink/...`,
 	},
@@ -141,15 +141,15 @@ var writtenFor = map[string]map[string]string{
 	ofTheLifecycle:          {"test/service/lifecycle": "Test", "test/random/world": "Test"},
 	"consumer/consumertest": {"test/service": "TestBilling_ TestPayments_", "cmd/internal/design/files": "TestMake_"},
 	"consumer/httpguard":    {"test/http/endpoints": "Test"},
-	"dedup/provider":        {"test/faults/crash": "TestPay_[^O]", "test/random/calls": "Test", "test/random/histories/upgrades": "Test"},
+	"dedup/provider":        {"test/faults/crash": "TestPay_[^O]", "test/random/world": "TestWorld_", "test/random/histories/upgrades": "Test"},
 	"outbox":                {"test/random/order": "Test", "test/e2e": "TestOutbox_ TestRelay_ TestJetStream_ TestSinks_ TestKafkaExactlyOnce_"},
-	"saga":                  {"test/faults/crash": "TestSaga_[^O]", "test/random/calls": "Test", "test/random/histories/upgrades": "Test"},
+	"saga":                  {"test/faults/crash": "TestSaga_[^O]", "test/random/world": "TestWorld_", "test/random/histories/upgrades": "Test"},
 	"internal/sagas/...":    {"test/random/world": "Test", "test/service": "TestCommand_ TestCompensation_"},
-	"internal/restore/...":  {"test/random/restores": "Test", "test/service": "TestRestore_"},
+	"internal/restore/...":  {"test/random/world": "Test", "test/faults/surroundings": "TestSurroundings_ARestore", "test/service": "TestRestore_"},
 	"console":               {"test/operations/console": "Test", "cmd/oncebox": "TestConsole_"},
 	"metrics":               {"test/operations/monitoring": "Test"},
 	"internal/triage":       {"test/operations/monitoring": "Test", "test/operations/session": "Test", "cmd/oncebox": "Test"},
-	"internal/repair/...":   {"cmd/oncebox": "Test", "console": "Test", "test/operations/console": "Test", "test/random/restores": "Test"},
+	"internal/repair/...":   {"cmd/oncebox": "Test", "console": "Test", "test/operations/console": "Test", "test/random/world": "TestWorld_"},
 	"cmd/internal/...":      {"cmd/oncebox": "Test"},
 	"docs/...":              {"test/operations/monitoring": "TestRunbook_", "cmd/internal/design/chapters": "TestWrite_BriefLinks"},
 }
@@ -193,7 +193,7 @@ var shortForms = map[string]string{
 
 	// These wait for a change of their own, of their subject, or of what they read. `make vet` compiles them.
 	"test/env": "", "test/kit/browser": "", "test/faults/cluster": "", "test/faults/surroundings": "", "test/operations/session": "",
-	"test/compat/layouts": "", "test/random/restores": "", "examples/dynamodb": "",
+	"test/compat/layouts": "", "examples/dynamodb": "",
 	"test/measure/bench": "", "test/measure/sinks": "", "test/measure/console": "", "test/measure/growth": "", "test/measure/sweep": "",
 	"test/measure/stores": "", "test/measure/peers/consume": "", "test/measure/peers/flow": "", "test/measure/peers/relay": "",
 	"test/measure/peers/saga": "",

@@ -10,8 +10,8 @@ import (
 
 	"github.com/oncebox/oncebox/internal/testing/embedpg"
 	"github.com/oncebox/oncebox/migrations"
+	"github.com/oncebox/oncebox/test/faults/surroundings/restoring"
 	"github.com/oncebox/oncebox/test/kit/brokers"
-	"github.com/oncebox/oncebox/test/kit/restoring"
 	"github.com/oncebox/oncebox/test/kit/trouble"
 )
 
@@ -23,14 +23,11 @@ func playProcedure(ctx context.Context) (found result, err error) {
 	orders := func(name string, count int) (all []restoring.Order) {
 		ways := []restoring.Way{restoring.ByMessage, restoring.ByDelay, restoring.ByEndpoint, restoring.ByGuard, restoring.ByPurchase}
 		for i := range count {
-			all = append(all, restoring.Order{ID: fmt.Sprint(name, i), Way: ways[i%len(ways)], Delay: time.Second})
+			all = append(all, restoring.Order{ID: fmt.Sprint(name, i), Way: ways[i%len(ways)]})
 		}
 		return all
 	}
-	story := restoring.Story{
-		OnNATS: true, Late: true, BackupAfter: -1, DisasterAfter: -1,
-		Before: orders("kept", 10), Lost: orders("lost", heldPayments*3/4), Down: orders("new", heldPayments/4),
-	}
+	story := restoring.Story{Before: orders("kept", 10), Lost: orders("lost", heldPayments*3/4), Down: orders("new", heldPayments/4)}
 	command, remove, err := restoring.BuildCommand(ctx)
 	if err != nil {
 		return found, err

@@ -1,6 +1,7 @@
 package world
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -8,91 +9,155 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
-	"path"
 	"slices"
 	"strings"
 	"sync"
 	"syscall"
-	"time"
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/bell"
+	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
 	"github.com/oncebox/oncebox/store"
 )
 
-// bank is a provider that remembers a key for a day, as Stripe does. Unlike Stripe, it makes a second refund if it is asked to.
-// It has no socket.
+// api is a provider, with the paths of its charges and its refunds.
+type api struct {
+	profile          provider.Profile
+	charges, refunds string
+}
+
+// apis are the providers by their words in the opening. They differ in how long they remember a key, in whether they remember
+// a failure or a lost answer, and in how they decline.
+var apis = map[string]api{
+	"stripe":       {provider.StripeV1(), "/v1/charges", "/v1/refunds"},
+	"adyen":        {provider.Adyen(), "/v71/payments", "/v71/payments/P1/refunds"},
+	"paypal":       {provider.PayPalPaymentsV2(), "/v2/payments/authorizations/1/capture", "/v2/payments/captures/1/refund"},
+	"checkout-com": {provider.CheckoutCom(), "/payments", "/payments/pay_1/refunds"},
+	"gocardless":   {provider.GoCardless(), "/payments", "/refunds"},
+}
+
+// bankFaults are the words of "upset bank". Without one, the answer is lost.
+var bankFaults = map[string]fakeprovider.Fault{
+	"unsent": fakeprovider.LoseRequest, "throttled": fakeprovider.Throttle, "transient": fakeprovider.Transient,
+	"gateway": fakeprovider.BadGateway, "breaks": fakeprovider.Break, "pays-and-breaks": fakeprovider.ChargeAndBreak,
+}
+
+// cents is the amount of every movement.
+const cents = 100
+
+// bank is the payment provider. It has no socket. Unlike a real one, it makes a second refund if it is asked to.
 type bank struct {
+	api
 	ledger *ledger
+	fake   *fakeprovider.Server
 
-	mu        sync.Mutex // guards the rest
+	mu        sync.Mutex // guards the rest, and is held during a call
 	away      bool
-	loses     int // answers
-	keys      map[string]remembered
+	faults    []fakeprovider.Fault // of the next calls; an empty one is none
 	movements []movement
+	errors    map[string]int // how often each key has got a 500
 }
 
-type remembered struct {
-	at     time.Time
-	status int
-}
-
-// movement is a charge or a refund. One that an operator has made has no key.
+// movement is a charge or a refund, or the fee that comes before one. One that an operator has made has no key.
 type movement struct {
 	kind, id       string
 	key, reference string
-	at             time.Time
 }
 
 func (m movement) String() string { return lineOf(m.kind, m.id) }
 
-func newBank(l *ledger) *bank { return &bank{ledger: l, keys: make(map[string]remembered)} }
+const feeOf = "fee-of-"
 
-// client returns the function with which a process moves money.
+// whole returns the charge or refund of which a movement is a call.
+func (m movement) whole() movement {
+	return movement{kind: strings.TrimPrefix(m.kind, feeOf), id: m.id}
+}
+
+// callsOf returns the kinds of the movements that make a charge or a refund, in their order.
+func callsOf(kind string, of *intent) []string {
+	if of.Has("split") {
+		return []string{feeOf + kind, kind}
+	}
+	return []string{kind}
+}
+
+func newBank(l *ledger, setup words) *bank {
+	b := &bank{ledger: l, errors: make(map[string]int), api: apis[setup.OneOf("stripe", "adyen", "paypal", "checkout-com", "gocardless")]}
+	b.fake = fakeprovider.New(b.profile, fakeprovider.Config{OnCharge: func(made fakeprovider.Charge) {
+		kind, id, _ := strings.Cut(made.Intent, " ")
+		b.movements = append(b.movements, movement{kind, id, made.Key, made.Reference})
+	}})
+	return b
+}
+
+// client returns the function with which a process makes a charge or a refund.
 func (b *bank) client(killed <-chan struct{}) func(ctx context.Context, kind, id string) error {
-	transport, err := provider.NewTransport(provider.StripeV1(), provider.TransportConfig{Base: line{b, killed}})
+	transport, err := provider.NewTransport(b.profile, provider.TransportConfig{Base: line{b, killed}})
 	check(err)
 	return func(ctx context.Context, kind, id string) error {
-		reference, err := provider.Reference(ctx)
-		if err != nil {
-			return err
-		}
-		form := url.Values{"id": {id}, "reference": {reference}}
-		request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://127.0.0.1/v1/"+kind+"s", strings.NewReader(form.Encode()))
-		if err != nil {
-			return err
-		}
-		request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-		answer, err := transport.RoundTrip(request)
-		if err != nil {
-			return provider.Mark(ctx, err)
-		}
-		defer answer.Body.Close()
-		if answer.StatusCode != http.StatusOK {
-			return provider.Mark(ctx, errors.New(answer.Status))
+		for i, call := range callsOf(kind, b.ledger.intent(id)) {
+			if i > 0 && b.ledger.failsBetweenCalls(kind, id) {
+				return errors.New("an error of its own")
+			}
+			if err := b.post(provider.WithAmount(provider.WithStep(ctx, call), cents, "EUR"), transport, lineOf(call, id)); err != nil {
+				return err
+			}
 		}
 		return nil
 	}
 }
 
-// lookUp is a reconciler, which finds a movement by its reference.
-func (b *bank) lookUp(ctx context.Context, _ consumer.Pending) (consumer.Finding, error) {
+// post makes one call as the manual says.
+func (b *bank) post(ctx context.Context, transport http.RoundTripper, line string) error {
 	reference, err := provider.Reference(ctx)
 	if err != nil {
-		return consumer.Finding{}, err
+		return err
 	}
+	path, body := b.charges, fmt.Sprintf(`{"reference":%q}`, reference)
+	if strings.Contains(line, "refund") {
+		path = b.refunds
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://127.0.0.1"+path, strings.NewReader(body))
+	if err != nil {
+		return err
+	}
+	request.Header = http.Header{"Content-Type": {"application/json"}, fakeprovider.IntentHeader: {line}}
+	answer, err := transport.RoundTrip(request)
+	if err != nil {
+		return provider.Mark(ctx, err)
+	}
+	defer answer.Body.Close()
+	said, err := io.ReadAll(answer.Body)
+	if outcome := b.profile.Classify(answer.StatusCode, answer.Header, said); err != nil || outcome != provider.Completed && outcome != provider.Replayed {
+		return provider.Mark(ctx, errors.Join(err, errors.New(answer.Status)))
+	}
+	if bytes.Contains(said, []byte("Refused")) { // Adyen says so with 200
+		return dedup.Permanent(errors.New("the card is refused"))
+	}
+	return nil
+}
+
+// lookUp is a reconciler, which finds movements by their references. It can't decide about a fee without its charge or refund.
+func (b *bank) lookUp(ctx context.Context, _ consumer.Pending) (consumer.Finding, error) {
 	if b.isAway() {
 		return consumer.Finding{}, dedup.NotNow(errors.New("the bank is away"))
 	}
+	finding := consumer.NothingHappened("is not on the statement")
 	for _, one := range b.statement() {
-		if one.reference == reference {
+		reference, err := provider.Reference(provider.WithStep(ctx, one.kind))
+		switch {
+		case err != nil:
+			return consumer.Finding{}, err
+		case one.reference != reference:
+		case strings.HasPrefix(one.kind, feeOf):
+			finding = consumer.Finding{}
+		default:
 			return consumer.TookEffect(store.Answer{Body: fmt.Appendf(nil, `{"ID":%q}`, one.id)}, "is on the statement"), nil
 		}
 	}
-	return consumer.NothingHappened("is not on the statement"), nil
+	return finding, nil
 }
 
 // line is the way from one process to the bank.
@@ -101,46 +166,44 @@ type line struct {
 	killed <-chan struct{}
 }
 
-func (l line) RoundTrip(request *http.Request) (*http.Response, error) {
+func (l line) RoundTrip(request *http.Request) (answer *http.Response, err error) {
 	b := l.bank
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.away || bell.Closed(l.killed) {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 	}
-	if err := request.ParseForm(); err != nil {
-		return nil, err
+	asked := request.Header.Get(fakeprovider.IntentHeader)
+	if id, isCharge := strings.CutPrefix(asked, lineOf("charge", "")); isCharge && b.ledger.declines(id) {
+		b.fake.Plan(asked, fakeprovider.Decline)
+	} else if len(b.faults) > 0 {
+		b.fake.Plan(asked, b.faults[0])
+		b.faults = b.faults[1:]
 	}
-	status := b.answer(movement{
-		kind: strings.TrimSuffix(path.Base(request.URL.Path), "s"), id: request.PostForm.Get("id"),
-		key: request.Header.Get("Idempotency-Key"), reference: request.PostForm.Get("reference"), at: time.Now(),
-	})
-	if b.loses > 0 {
-		b.loses--
-		return nil, io.ErrUnexpectedEOF
+	defer func() {
+		if recover() != nil { // that is how a handler breaks its connection
+			err = io.ErrUnexpectedEOF
+		}
+	}()
+	recorder := httptest.NewRecorder()
+	b.fake.Handler().ServeHTTP(recorder, request)
+	if recorder.Code == http.StatusInternalServerError {
+		b.errors[request.Header.Get(b.profile.Header)]++
 	}
-	answer := httptest.NewRecorder()
-	answer.WriteHeader(status)
-	fmt.Fprint(answer, "{}")
-	return answer.Result(), nil
+	return recorder.Result(), nil
 }
 
-func (b *bank) answer(asked movement) (status int) {
-	if known, ok := b.keys[asked.key]; ok && time.Since(known.at) < day {
-		return known.status
-	}
-	status = http.StatusPaymentRequired
-	if asked.kind == "refund" || !b.ledger.declines(asked.id) {
-		status, b.movements = http.StatusOK, append(b.movements, asked)
-	}
-	b.keys[asked.key] = remembered{asked.at, status}
-	return status
+// repeatsError reports whether a key has got an internal error more than once.
+func (b *bank) repeatsError(key string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.errors[key] > 1
 }
 
 func (b *bank) moveByHand(kind, id string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.movements = append(b.movements, movement{kind: kind, id: id, at: time.Now()})
+	b.movements = append(b.movements, movement{kind: kind, id: id})
 }
 
 func (b *bank) statement() []movement {
@@ -165,10 +228,11 @@ func (b *bank) setAway(away bool) {
 	b.away = away
 }
 
-func (b *bank) loseAnswer() {
+// plan gives the next calls these faults.
+func (b *bank) plan(faults ...fakeprovider.Fault) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.loses++
+	b.faults = append(b.faults, faults...)
 }
 
 // check is for errors of the rig itself.

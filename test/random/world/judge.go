@@ -33,6 +33,10 @@ func (f fault) String() string { return string(f.verdict) + ": " + f.text + ": "
 // mayPass reports whether time or the operator may still mend a fault.
 func (f fault) mayPass() bool { return f.verdict == vanished }
 
+const stuckText = "advice does not end "
+
+func (f fault) isStuck() bool { return strings.HasPrefix(f.text, stuckText) }
+
 // The exemptions are all that the ledger lets go, or that stories leave out. Each is a sentence of docs/guarantees.md.
 const (
 	// A producer resends for six days at most.
@@ -43,13 +47,15 @@ const (
 	lettersArePassed = "Without `HoldKey`, later messages overtake a dead letter"
 	// So may a credit.
 	unhandledIsPassed = "They always overtake a message whose type has never had a handler."
-	// With manual recovery, a saga may time out once a fault has met the payments.
+	// A saga may time out once a fault has met a payment whose outcome only an operator can find out.
 	unknownWaits = "Otherwise it may need an operator."
+	// With Abandon, nothing is owed for an invoice once a fault has met the payments.
+	abandons = "An unknown outcome is repeated only if the [recovery path](payments.md#recovery-paths) allows it."
 	// Nothing more is owed for an order whose messages an erasure has dropped.
 	erasureDrops = "and messages that `erase --drop` removes, are never handled."
 )
 
-var exemptions = []string{withinRetention, stableKey, lettersArePassed, unhandledIsPassed, unknownWaits, erasureDrops}
+var exemptions = []string{withinRetention, stableKey, lettersArePassed, unhandledIsPassed, unknownWaits, abandons, erasureDrops}
 
 // audit is one comparison of the ledger with what has happened.
 type audit struct {
@@ -75,6 +81,9 @@ func (w *world) judge() []fault {
 		a.expect(a.moved[one.String()] != 2, doubled, twice(w.ledger.intent(one.id), "the bank makes a "+one.kind+" twice"), one.id)
 	}
 	for _, one := range w.ledger.intents {
+		if one.Has("split") {
+			a.checkFees(one)
+		}
 		switch one.Verb {
 		case "send":
 			a.checkInvoice(one)
@@ -202,11 +211,22 @@ func (a *audit) checkInvoice(one *intent) {
 	case published == 0 || !a.setup.Has("paying"):
 	case a.isGivenUp("paying", one):
 		a.expect(!charged, revived, "a dropped payment is made", one.Name)
+	case a.setup.Has("abandon") && (a.ledger.doubts || one.HasAny("flaky", "unbooked")):
 	case charged:
 		a.owe(a.has("paying", one), "a payment is not booked", "paying", one)
 	default:
 		a.owe(false, "an invoice is not paid", "charge", one)
 	}
+}
+
+// checkFees expects a fee with each charge, and its refund in a rejected purchase.
+func (a *audit) checkFees(one *intent) {
+	net := func(prefix string) int {
+		return a.moved[lineOf(prefix+"charge", one.Name)] - a.moved[lineOf(prefix+"refund", one.Name)]
+	}
+	a.owe(net(feeOf) > 0 || net("") <= 0, "a payment lacks its fee", "charge", one)
+	a.owe(net(feeOf) <= 0 || !a.has("reject", one), "a rejected purchase keeps its fee", "refund", one)
+	a.expect(net(feeOf) >= 0, doubled, "a step is undone more often than done", one.Name)
 }
 
 func (a *audit) checkPurchase(one *intent) {
@@ -255,7 +275,7 @@ func (a *audit) checkCall(one *intent) {
 	} else if !one.answered.IsZero() || a.has("request", one) {
 		a.oweLine("noting", one)
 	}
-	a.expect(!one.unanswered || !one.mayBeResent(), vanished, "a call gets no answer", one.Name)
+	a.owe(!one.unanswered || !one.mayBeResent(), "a client that is "+one.OneOf("patient", "eager")+" gets no answer", "answer", one)
 }
 
 func (a *audit) checkJob() {
@@ -264,13 +284,17 @@ func (a *audit) checkJob() {
 		ran := a.lines[closingOf(last)]+a.lines[closingOf(last.Add(time.Hour))] > 0
 		a.expect(ran, vanished, "a job misses its last run", closingOf(last))
 	}
+	if a.shopPays("dues") && last.After(a.began) {
+		paid := a.bank.has("charge", duesOf(last)) || a.bank.has("charge", duesOf(last.Add(time.Hour)))
+		a.expect(paid, vanished, "a job misses its last payment", duesOf(last))
+	}
 }
 
 // checkStuck finds advice that leads nowhere. It is the one place where the judge reads what oncebox says, and that excuses nothing.
 func (a *audit) checkStuck() {
 	for _, db := range a.databases {
 		for _, need := range a.operatorAt(db, nil).needs() {
-			a.expect(false, vanished, "advice does not end "+string(need.Kind), need.String())
+			a.expect(false, vanished, stuckText+string(need.Kind), need.String())
 		}
 	}
 }

@@ -43,11 +43,6 @@ var knownFailures = []knownFailure{
 		texts: []string{"a line of billing is booked twice", "a line of mailer is booked twice"},
 		needs: "resend|reuse unreadable 120h|240h|960h",
 		story: "open mall forever; send o1; sleep 120h; resend o1 unreadable; sleep 120h",
-	}, {
-		what:  "a killed deployment counts as the last one days later, so a rebuild is refused for its former keys",
-		texts: []string{"a harmless deployment is refused"},
-		needs: "kill rekey rebuild",
-		story: "kill payments 14; rekey billing; sleep 240h; rebuild billing",
 	},
 
 	// A saga decides alone.
@@ -71,9 +66,14 @@ var knownFailures = []knownFailure{
 		story: "open mall depot-apart; backup depot; checkout c1 no-stock; fix all; restore depot",
 	}, {
 		what:  "the letter of a late event asks for a refund by hand, while the saga's own is still to come",
-		texts: []string{"the bank makes a refund twice"},
+		texts: []string{"the bank makes a refund twice", "the bank makes a fee-of-refund twice"},
 		needs: "transfer pay",
-		story: "lose bank; checkout c1 transfer; away bank; wait 20m; pay c1; attend all",
+		story: "upset bank; checkout c1 transfer; away bank; wait 20m; pay c1; attend all",
+	}, {
+		what:  "an answer to an instance that is swept is forecast to run, and comes back from every redrive",
+		texts: []string{"advice does not end dead_letters"},
+		needs: "restore checkout 960h|240h",
+		story: "open mall payments-apart; checkout c1; restore payments; sleep 960h",
 	},
 
 	// A repair leaves work undone, or a restore does harm.
@@ -81,7 +81,24 @@ var knownFailures = []knownFailure{
 		what:  "reconcile completes a payment, and then nothing lists it as not booked",
 		texts: []string{"a payment is not booked"},
 		needs: "reconcile unread",
-		story: "lose bank; checkout c1; reconcile payments unread",
+		story: "upset bank; checkout c1; reconcile payments unread",
+	}, {
+		what:  "reconcile completes a record whose handler has made only the first of its calls",
+		texts: []string{"reconcile completes half"},
+		story: "open mall paying; upset bank; send o1 split; reconcile payments",
+	}, {
+		what:  "a restore that stays open past the retention holds a delayed message until the claim of its replayed copy is swept",
+		texts: []string{"a line of reminding is booked twice"},
+		needs: "restore 240h|960h",
+		story: "open mall reminders; send o1; wait 20m; restore shop; sleep 960h",
+	}, {
+		what:  "records release is advised for a call whose error the provider repeats, so it comes back until the window is over",
+		texts: []string{"a released call gets"},
+		story: "open mall paying; upset bank breaks; send o1",
+	}, {
+		what:  "a request whose outcome is unknown is not listed while its client retries more than once a minute",
+		texts: []string{"a client that is eager"},
+		story: "open mall checkout-com; upset bank; buy b1 eager",
 	}, {
 		what:  "a restore forgets a start point",
 		texts: []string{"a line of mailer is missing", "a message from before the start point", "in mailer, a message passes"},
@@ -104,7 +121,7 @@ var knownFailures = []knownFailure{
 		story: "open mall paying message-ids; send o1; rekey billing; restore shop",
 	}, {
 		what:  "a restore to before a change of keys and a rebuild leaves events unpublished",
-		texts: []string{"the event of a handled message"},
+		texts: []string{"the event of a handled message", "a line of reminding is missing"},
 		needs: "rekey rebuild restore",
 		story: "rekey billing; send o1 unreadable; rebuild billing; replace billing; restore shop",
 	}, {
@@ -115,7 +132,7 @@ var knownFailures = []knownFailure{
 	}, {
 		what:  "saga retry --restored sends a command again that still waits for a retry, or in another database",
 		texts: []string{"after saga retry --restored"},
-		needs: "failing|depot-apart|payments-apart",
+		needs: "failing|flaky|depot-apart|payments-apart|answers-last",
 		story: "open mall depot-apart; backup shop; checkout c1 failing; restore shop; sleep 25h",
 	}, {
 		what:  "a replay repeats what was handled before a change of keys",
@@ -131,6 +148,9 @@ var knownFailures = []knownFailure{
 
 // mendedStories have each shown a fault once. A test plays them in memory and on real servers.
 var mendedStories = []string{
+	"deploy shop no-defer; send o1 credit; rebuild billing; sleep 240h; add mailer",
+	"kill payments 14; rekey billing; sleep 240h; rebuild billing",
+	"rekey billing; restore shop; send o1 credit; sleep 25h",
 	"checkout c1 failing; backup shop; restore shop; sleep 960h",
 	"send o1; rebuild billing; replace billing; add mailer",
 	"send o1; reuse o1; sleep 240h",

@@ -56,6 +56,9 @@ type intent struct {
 	// A call is unanswered while its client tries, and held while it gets 409. answered is the time of its last success.
 	unanswered, held bool
 	answered         time.Time
+	// refusals counts the answers to a call that were no success, and refused is the time of the last.
+	refusals int
+	refused  time.Time
 }
 
 type sentCopy struct {
@@ -111,6 +114,11 @@ func (l *ledger) intent(name string) *intent {
 
 // mayBeResent keeps producers within the retention; see [withinRetention].
 func (i *intent) mayBeResent() bool { return !i.final && time.Since(i.sent) < 6*day }
+
+// backsOff is for the client of "buy", which tries once an hour after three failures, unless it is eager.
+func (i *intent) backsOff() bool {
+	return i.Verb == "buy" && !i.Has("eager") && i.refusals >= 3 && time.Since(i.refused) < time.Hour
+}
 
 func (i *intent) account() string { return i.OneOf("account", "other-account") }
 
@@ -215,7 +223,7 @@ func (l *ledger) failureOf(effect, id string) error {
 	defer l.mu.Unlock()
 	l.runs[lineOf(effect, id)]++
 	switch {
-	case one.Has("flaky") && effect != "paying" && l.runs[lineOf(effect, id)] <= 2:
+	case one.Has("flaky") && movementOf(effect) == "" && l.runs[lineOf(effect, id)] <= 2:
 		return errors.New("try again")
 	case !l.causes[id]:
 	case one.Has("broken") && (effect == "billing" || effect == "pricing"):
@@ -228,6 +236,19 @@ func (l *ledger) failureOf(effect, id string) error {
 		return errors.New("a table is missing")
 	}
 	return nil
+}
+
+// failsBetweenCalls is true once for each flaky payment or refund.
+func (l *ledger) failsBetweenCalls(kind, id string) bool {
+	one := l.intent(id)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.runs[lineOf(feeOf+kind, id)]++
+	if !one.Has("flaky") || l.runs[lineOf(feeOf+kind, id)] > 1 {
+		return false
+	}
+	l.excused[id] = true
+	return true
 }
 
 func (l *ledger) declines(id string) bool {

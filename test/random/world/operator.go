@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/lifecycle"
+	"github.com/oncebox/oncebox/internal/money/partly"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/repair/erasure"
 	"github.com/oncebox/oncebox/internal/roles"
@@ -83,7 +85,7 @@ func (o operator) follow(need triage.Need) {
 		records, err := o.store.Repairs.ListRecords(context.Background(), look.Query, most)
 		check(err)
 		for _, one := range records {
-			o.decideRecord(one)
+			o.decideRecord(one.ClaimID)
 		}
 	case repair.ListSagas:
 		instances, err := o.store.Sagas.ListSagas(context.Background(), look.Saga, store.SagasParked, 0, most)
@@ -152,6 +154,9 @@ func (o operator) do(action repair.Action) {
 	case repair.Erase:
 		a.Order = byAnn
 		_, err = a.Do(ctx, o.store)
+	case repair.RunJob:
+		a.Order = byAnn
+		_, err = a.Do(ctx, o.store)
 	case repair.Sweep:
 		_, err = a.Do(ctx, o.store)
 	default:
@@ -160,7 +165,13 @@ func (o operator) do(action repair.Action) {
 	for _, one := range letters.Refused {
 		err = errors.Join(err, one.Err)
 	}
-	o.tell("$ %s: %v", repair.Line(action), err)
+	o.tellCommand(action, err)
+}
+
+func (o operator) tellCommand(action repair.Action, refusal error) {
+	if o.tell("$ %s", repair.Line(action)); refusal != nil {
+		o.tell("it fails: %v", refusal)
+	}
 }
 
 func (o operator) sweep() {
@@ -213,6 +224,9 @@ func (o operator) decideLetter(l letter) {
 		return
 	}
 	advice := repair.ForLetter(o.store, l.Forecast)
+	if due := (movement{kind: movementOf(l.effect), id: l.intent.Name}); advice.If == repair.IfNoEffect && o.isHalfPaid(due) && !o.finishByHand(due) {
+		return
+	}
 	if _, ok := advice.Action.(repair.ShowRecord); ok {
 		o.decideByRunbook(l)
 		return
@@ -227,7 +241,7 @@ func (o operator) decideLetter(l letter) {
 			o.putRight(l)
 			return true
 		}
-		return premise == repair.IfSentAgain // each reuse of a key is a retry
+		return premise == repair.IfSentAgain || premise == repair.IfNotRenamed // each reuse of a key is a retry
 	})
 	if !done && advice.If == repair.IfNoEffect && o.hasEffect(l.effect, l.intent) {
 		o.bookByHand(l.effect, l.intent)
@@ -237,10 +251,11 @@ func (o operator) decideLetter(l letter) {
 
 // decideByRunbook is for the forecasts whose advice is only to look at the record.
 func (o operator) decideByRunbook(l letter) {
-	switch {
+	switch due := (movement{kind: movementOf(l.effect), id: l.intent.Name}); {
 	case l.Prospect == store.WindowOver:
 		o.do(repair.Redrive{Letters: l.only()})
 	case l.Prospect != store.PartlyDone:
+	case o.isHalfPaid(due) && !o.finishByHand(due):
 	case o.hasEffect(l.effect, l.intent):
 		o.bookByHand(l.effect, l.intent)
 		o.do(repair.Drop{Letters: l.only()})
@@ -296,6 +311,9 @@ func (w *world) stands(step string, of *intent) bool {
 }
 
 func (w *world) undoByHand(step string, of *intent) {
+	if step == "charge" && w.bank.has(feeOf+"charge", of.Name) && !w.bank.has(feeOf+"refund", of.Name) {
+		w.bank.moveByHand(feeOf+"refund", of.Name)
+	}
 	if !w.stands(step, of) {
 		return
 	}
@@ -320,23 +338,30 @@ func (o operator) putRight(l letter) {
 func (o operator) decideSaga(one store.Saga) {
 	of := o.ledger.intent(one.Key.ID)
 	o.tell("saga %s: %s at %s, undoing %t: %s", of.Name, one.Status, one.Step, one.Undoing, one.Reason)
-	if !o.isAllUp() || o.ledger.hasPause() || !o.ledger.isFixed(of.Name) || o.hasCommandLetter(of) {
-		return
+	unknown, _ := o.store.Resolver.Unresolved(context.Background(), performer, 0, 0, most) // it fails if the shop has none
+	for _, record := range unknown {
+		o.decideRecord(record.ClaimID)
 	}
-	if unknown, _ := o.store.Resolver.Unresolved(context.Background(), performer, 0, 0, 1); len(unknown) > 0 { // the runbook has records first
+	if len(unknown) > 0 || !o.isAllUp() || o.ledger.hasPause() || !o.ledger.isFixed(of.Name) || o.hasCommandLetter(of) || o.hasOpenCommand() {
 		return
 	}
 	choices, err := saga.NewOperator(o.store.Sagas).Choices(context.Background(), one.ID)
 	check(err)
 	premise := repair.IfCauseFixed
 	_, isCommand := compensations[one.Step]
-	switch {
-	case isCommand && one.Undoing && one.Status == store.SagaCompensationFailed:
+	switch charge := (movement{kind: "charge", id: of.Name}); {
+	case one.Step == "charge" && partly.IsReason(one.Reason) && !one.Undoing:
+		if premise = repair.IfGivenUp; o.isHalfPaid(charge) && o.finishByHand(charge) {
+			premise = repair.IfBookedByHand
+		}
+	case isCommand && one.Undoing && (one.Status == store.SagaCompensationFailed || partly.IsReason(one.Reason)):
 		o.undoByHand(one.Step, of)
 		premise = repair.IfBookedByHand
 	case isCommand && one.Undoing != o.stands(one.Step, of):
 		premise = repair.IfBookedByHand
 	case isCommand && o.hasEffect(one.Step, of) && !one.Undoing: // it was undone in what a restore has lost
+		premise = repair.IfGivenUp
+	case isCommand && !one.Undoing && strings.HasSuffix(one.Reason, "if it never came, turn back"):
 		premise = repair.IfGivenUp
 	case !isCommand && one.Awaiting && len(of.paid) < of.payments():
 		premise = repair.IfGivenUp
@@ -346,6 +371,18 @@ func (o operator) decideSaga(one store.Saga) {
 	if !o.choose(repair.ForSagas(choices, one), func(asked repair.Premise) bool { return asked == premise }) {
 		o.tell("nothing is offered if %s: %v", premise, errors.Join(choices.Retry.Err, choices.TurnBack.Err, choices.MarkDone.Err))
 	}
+}
+
+// hasOpenCommand reports whether a receiver has not read a command, retries one, or does not know the outcome of one.
+func (w *world) hasOpenCommand() bool {
+	if !w.site.IsRead("till", topicTill) || !w.site.IsRead("stock", topicDepot) {
+		return true
+	}
+	ctx := context.Background()
+	unknown, _ := w.site.Store(w.homes["payments"].number).Resolver.Unresolved(ctx, "till", 0, 0, 1) // it may never have run
+	deferred, err := triage.DeferralsOf(ctx, w.site.Store(w.homes["depot"].number))
+	check(err)
+	return len(unknown) > 0 || slices.ContainsFunc(deferred, func(of store.Deferrals) bool { return of.Consumer == "stock" && of.Messages > 0 })
 }
 
 func (w *world) hasCommandLetter(of *intent) bool {
@@ -358,7 +395,7 @@ func (w *world) hasCommandLetter(of *intent) bool {
 // giveUp drops the oldest letter of a consumer whose handler has failed, and has had no effect.
 func (w *world) giveUp(s step) {
 	r, ok := w.reader(s.Name)
-	if !ok || w.homes[r.service].away {
+	if !ok || w.homes[r.service].away || r.name == "paying" && w.setup.Has("retry-failure") { // then any copy runs again
 		return
 	}
 	o := w.operatorAt(w.homes[r.service], nil)

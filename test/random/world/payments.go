@@ -4,11 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/repair/compare"
 	"github.com/oncebox/oncebox/internal/repair/payments"
@@ -18,16 +19,11 @@ import (
 
 // decideRecord decides about an unknown outcome, by the runbook's table. The operator searches the bank for the order that the
 // record, its letter or its saga names, or else for the keys of its calls.
-func (o operator) decideRecord(listed store.RecordState) {
-	record, err := o.store.Repairs.FindRecord(context.Background(), listed.ClaimID)
+func (o operator) decideRecord(claim dedup.ClaimID) {
+	record, err := o.store.Repairs.FindRecord(context.Background(), claim)
 	check(err)
 	choices := repair.ForRecord(record)
-	isOwn := func(one movement) bool {
-		return slices.ContainsFunc(record.Calls, func(call store.MadeCall) bool { return call.Key == one.key })
-	}
-	if wanted := o.movementOfCall(record); wanted != "" {
-		isOwn = func(one movement) bool { return one.String() == wanted }
-	}
+	wanted := o.movementOfCall(record)
 	letters := o.letters(repair.ListLetters{Selection: triage.Selection{Consumer: record.Consumer.Name}})
 	if i := slices.IndexFunc(letters, func(l letter) bool { return l.Letter.ClaimID == record.ClaimID }); i >= 0 {
 		l := letters[i]
@@ -37,37 +33,68 @@ func (o operator) decideRecord(listed store.RecordState) {
 		if !o.canRun(l) || o.choose(choices, mayRepeat) {
 			return
 		}
-		isOwn = func(one movement) bool { return one.kind == movementOf(l.effect) && one.id == l.intent.Name }
+		wanted = movement{kind: movementOf(l.effect), id: l.intent.Name}
 	}
-	statement := o.bank.statement()
-	found := slices.IndexFunc(statement, isOwn)
+	if o.isHalfPaid(wanted) {
+		first := !o.resumed[wanted.String()]
+		o.resumed[wanted.String()] = true
+		if first && o.choose(choices, func(premise repair.Premise) bool { return premise == repair.IfOutcomeUnknown }) || !o.finishByHand(wanted) {
+			return
+		}
+	}
+	isMade := o.bank.has(wanted.kind, wanted.id)
+	if !isMade && slices.ContainsFunc(record.Calls, func(call store.MadeCall) bool { return o.bank.repeatsError(call.Key) }) {
+		o.ledger.intent(wanted.id).risk = "a released call gets the provider's error again"
+	}
 	o.choose(choices, func(premise repair.Premise) bool {
-		if premise == repair.IfBookedByHand && found >= 0 {
-			o.bookMovement(statement[found])
+		if premise == repair.IfBookedByHand && isMade {
+			o.bookMovement(wanted)
 			return true
 		}
-		return premise == repair.IfNoEffect && found < 0
+		return premise == repair.IfNoEffect && !isMade
 	})
 }
 
-// movementOfCall returns the line of the movement for which a request or a leased step has its record, or "".
-func (o operator) movementOfCall(record store.RecordState) string {
+// movementOfCall returns the charge or refund for which a record stands, or the zero one if only its letter can tell.
+func (o operator) movementOfCall(record store.RecordState) movement {
+	for _, one := range o.bank.statement() {
+		if slices.ContainsFunc(record.Calls, func(call store.MadeCall) bool { return call.Key == one.key }) {
+			return one.whole()
+		}
+	}
 	ctx := context.Background()
 	unknown, err := o.store.Resolver.Unresolved(ctx, record.Consumer.Name, 0, 0, most)
 	check(err)
 	i := slices.IndexFunc(unknown, func(one store.Unresolved) bool { return one.ClaimID == record.ClaimID })
 	switch {
 	case i >= 0 && record.Consumer.Name == cashier:
-		return lineOf("charge", unknown[i].Key.ID)
+		return movement{kind: "charge", id: unknown[i].Key.ID}
+	case i >= 0 && record.Consumer.Name == collector:
+		return movement{kind: "charge", id: unknown[i].Key.Scope}
 	case i < 0 || record.Consumer.Name != performer:
-		return ""
+		return movement{}
 	}
 	instance, err := o.store.Sagas.FindSaga(ctx, record.Saga)
 	check(err)
 	if strings.Contains(unknown[i].Key.ID, "undo") {
-		return lineOf("refund", instance.Key.ID)
+		return movement{kind: "refund", id: instance.Key.ID}
 	}
-	return lineOf("charge", instance.Key.ID)
+	return movement{kind: "charge", id: instance.Key.ID}
+}
+
+// isHalfPaid reports whether the bank has the fee of a charge or refund, and not that itself.
+func (w *world) isHalfPaid(m movement) bool {
+	return w.bank.has(feeOf+m.kind, m.id) && !w.bank.has(m.kind, m.id)
+}
+
+// finishByHand makes the second call of a split charge or refund, and reports whether that was possible.
+func (w *world) finishByHand(m movement) bool {
+	if w.bank.isAway() || !w.ledger.isFixed(m.id) {
+		return false
+	}
+	w.bank.moveByHand(m.kind, m.id)
+	w.tell("made by hand: %v", m)
+	return true
 }
 
 // reconcileDaily applies the bank's statement. With "unread", a cron job does that, and nobody reads its output.
@@ -83,7 +110,7 @@ func (o operator) reconcile(action repair.Reconcile) compare.Result {
 	export, err := compare.NewExport(context.Background(), func(add func(payments.Row) error) (_ payments.Summary, err error) {
 		for i, one := range statement {
 			row := payments.Row{Key: one.key, Object: objectOf(i), Kind: payments.Payment, State: payments.Done}
-			if one.kind == "refund" {
+			if row.Amount = payments.NewAmount(payments.Entire, cents*int64(math.Pow10(payments.Decimals-2)), "EUR", true); strings.HasSuffix(one.kind, "refund") {
 				row.Kind = payments.Refund
 			}
 			row.Refer(one.reference)
@@ -92,16 +119,20 @@ func (o operator) reconcile(action repair.Reconcile) compare.Result {
 		return payments.Summary{Rows: len(statement)}, err
 	})
 	check(err)
-	action.Order, action.Provider, action.Export = byAnn, provider.StripeV1().Name, export
+	action.Order, action.Provider, action.Export = byAnn, o.bank.profile.Name, export
 	result, err := action.Do(context.Background(), o.store)
-	o.tell("$ %s: %v, held %v, %v", repair.Line(action), result.Counts, result.Held, err)
+	o.tellCommand(action, err)
+	o.tell("it finds %v, and holds %v", result.Counts, result.Held)
 	for _, found := range result.Found {
-		if found.What != compare.Unrecorded || !found.Resolved || o.how.Has("unread") {
+		if found.What != compare.Unrecorded || !found.Resolved {
 			continue
 		}
 		for i, one := range statement {
-			if slices.Contains(found.Objects, objectOf(i)) {
+			if slices.Contains(found.Objects, objectOf(i)) && !o.how.Has("unread") {
 				o.bookMovement(one)
+			}
+			if slices.Contains(found.Objects, objectOf(i)) && o.isHalfPaid(one.whole()) {
+				o.ledger.intent(one.id).risk = "reconcile completes half a payment"
 			}
 		}
 	}
@@ -111,11 +142,13 @@ func (o operator) reconcile(action repair.Reconcile) compare.Result {
 func objectOf(movement int) string { return fmt.Sprint("mv_", movement+1) }
 
 func (w *world) bookMovement(one movement) {
-	of, effect := w.ledger.intent(one.id), one.kind
-	if of.Verb == "send" {
-		effect = "paying"
+	switch of := w.ledger.intent(one.id); {
+	case of.Verb == "" || strings.HasPrefix(one.kind, feeOf): // dues and fees have no line
+	case of.Verb == "send":
+		w.bookByHand("paying", of)
+	default:
+		w.bookByHand(one.kind, of)
 	}
-	w.bookByHand(effect, of)
 }
 
 // reconcileRestore is step 5 of a restore. The operator explains the movements that no handler has made.
@@ -126,7 +159,7 @@ func (o operator) reconcileRestore(backup time.Time) {
 			action.Release = append(action.Release, r.name)
 		}
 	}
-	for word, consumer := range map[string]string{"direct": performer, "buy": cashier} {
+	for word, consumer := range map[string]string{"direct": performer, "buy": cashier, "dues": collector} {
 		if o.shopPays(word) {
 			action.Release = append(action.Release, consumer)
 		}

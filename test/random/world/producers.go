@@ -44,6 +44,8 @@ func (w *world) send(s step) {
 func (w *world) resend(s step) {
 	if one := w.ledger.intent(s.Name); one.mayBeResent() {
 		w.sendCopy(one, 100, s.Has("unreadable"))
+	} else {
+		w.tell("no producer sends %s any more", s.Name)
 	}
 }
 
@@ -130,7 +132,7 @@ func (w *world) retry(s step) {
 func (w *world) repeatCalls() {
 	p := w.homes["shop"].running()
 	for _, one := range w.ledger.intents {
-		if p == nil || !one.unanswered || !one.mayBeResent() {
+		if p == nil || !one.unanswered || !one.mayBeResent() || one.backsOff() {
 			continue
 		}
 		body := strings.NewReader(fmt.Sprintf(`{"ID":%q}`, one.Name))
@@ -141,7 +143,9 @@ func (w *world) repeatCalls() {
 		w.tell("%s is answered with %d %q", one.Name, answer.Code, answer.Body)
 		one.held = answer.Code == http.StatusConflict
 		if answer.Code < http.StatusMultipleChoices && !bell.Closed(p.link.Killed()) {
-			one.unanswered, one.answered = false, time.Now()
+			one.unanswered, one.answered, one.refusals = false, time.Now(), 0
+		} else {
+			one.refusals, one.refused = one.refusals+1, time.Now()
 		}
 	}
 }

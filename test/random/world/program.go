@@ -26,7 +26,7 @@ import (
 //	carts    ─► selling ─► a saga ─► stock, till ─► the bank; it awaits payments ─► clearing, deposit, balance
 //	prices   ─► pricing, which skips older versions
 //	requests and webhooks ─► notes ─► noting
-//	requests to buy ─► the bank
+//	requests to buy, and the job dues ─► the bank
 //
 // Each effect in a database is a line of its books, such as "billing o1". Every message has the ID of its intent.
 const (
@@ -122,8 +122,8 @@ func (w *world) reader(name string) (_ reader, ok bool) {
 	return all[i], true
 }
 
-// The names under which the shop calls the bank itself: in leased steps, and in requests.
-const performer, cashier = "charging", "cashing"
+// The names under which the shop calls the bank itself: in leased steps, in requests, and in a job.
+const performer, cashier, collector = "charging", "cashing", "dues"
 
 // shopPays reports whether the shop has the part for such a word. It has only if one database has all payments, so that one statement fits it.
 func (w *world) shopPays(word string) bool {
@@ -156,6 +156,12 @@ func newService[Tx any](w *world, db *database, p *process, on oncebox.Database[
 			return w.site.Book(ctx, tx, closingOf(at))
 		})
 	}
+	if db == w.homes["shop"] && w.shopPays("dues") {
+		move := w.bank.client(p.link.Killed())
+		s.Job(jobs.Config{Name: collector, Every: time.Hour, Recovery: dedup.SafeToRepeat, Do: func(ctx context.Context, at time.Time) error {
+			return move(ctx, "charge", duesOf(at))
+		}})
+	}
 	s.Go(func(ctx context.Context) error {
 		close(p.started)
 		<-ctx.Done()
@@ -165,6 +171,8 @@ func newService[Tx any](w *world, db *database, p *process, on oncebox.Database[
 }
 
 func closingOf(at time.Time) string { return "closing " + at.UTC().Format(time.RFC3339) }
+
+func duesOf(at time.Time) string { return at.UTC().Format(time.RFC3339) }
 
 func (s service[Tx]) describe() {
 	orders := oncebox.Type[order]{Decode: func(payload []byte) (o order, err error) {
@@ -185,9 +193,9 @@ func (s service[Tx]) describe() {
 func (s service[Tx]) subscribe(r reader) {
 	switch r.name {
 	case "billing", "billing-2", "mailer":
-		oncebox.Handle(s.Service, r.name, r.topic, func(ctx context.Context, tx Tx, o order) error { return s.bill(ctx, tx, r.name, o.ID) })
+		addBilling[order](s, r)
 		if s.process.program.credits {
-			oncebox.Handle(s.Service, r.name, r.topic, func(ctx context.Context, tx Tx, c credit) error { return s.bill(ctx, tx, r.name, c.ID) })
+			addBilling[credit](s, r)
 		}
 	case "reminding", "noting":
 		oncebox.Handle(s.Service, r.name, r.topic, func(ctx context.Context, tx Tx, n note) error { return s.run(ctx, tx, r.name, r.name, n.ID) })
@@ -213,6 +221,19 @@ func (s service[Tx]) subscribe(r reader) {
 	case "till":
 		s.addTill(r)
 	}
+}
+
+func addBilling[T order | credit, Tx any](s service[Tx], r reader) {
+	if !s.process.program.options[0].Has("handle-all") {
+		oncebox.Handle(s.Service, r.name, r.topic, func(ctx context.Context, tx Tx, one T) error { return s.bill(ctx, tx, r.name, order(one).ID) })
+		return
+	}
+	oncebox.HandleAll(s.Service, r.name, r.topic, func(ctx context.Context, tx Tx, all []T) (err error) {
+		for i := 0; i < len(all) && err == nil; i++ {
+			err = s.bill(oncebox.ContextOf(ctx, i), tx, r.name, order(all[i]).ID)
+		}
+		return err
+	})
 }
 
 // run is a handler's whole work, unless it publishes. It fails only after its write.
@@ -258,7 +279,11 @@ func (s service[Tx]) recovery() consumer.Recovery {
 
 func (s service[Tx]) addPaying(r reader) {
 	move := s.world.bank.client(s.process.link.Killed())
-	oncebox.HandleLeased(s.Service, r.name, r.topic, s.recovery(),
+	recovery := s.recovery()
+	if s.world.setup.Has("abandon") {
+		recovery = consumer.Abandon()
+	}
+	oncebox.HandleLeased(s.Service, r.name, r.topic, recovery,
 		func(ctx context.Context, due invoice) (receipt, error) {
 			s.world.ledger.noteRun(r.name, due.ID)
 			return receipt{due.ID}, move(ctx, "charge", due.ID)
@@ -266,6 +291,9 @@ func (s service[Tx]) addPaying(r reader) {
 		func(ctx context.Context, tx Tx, due invoice, _ receipt) error { return s.book(ctx, tx, r.name, due.ID) })
 	if s.world.setup.Has("message-ids") {
 		s.Configure(func(c *oncebox.Settings) { c.Key = consumer.MessageUUID() }, r.name)
+	}
+	if s.world.setup.Has("retry-failure") {
+		s.Configure(func(c *oncebox.Settings) { c.AfterFailure = consumer.RetryFailure }, r.name)
 	}
 }
 
@@ -321,7 +349,11 @@ func (s service[Tx]) addSagas(selling reader) {
 		calling := func(kind string) saga.Action[purchase] {
 			return saga.Leased(by, func(ctx context.Context, p *purchase) error { return move(ctx, kind, p.ID) })
 		}
-		add("direct", reserving, sagaStep{Name: "charge", Do: calling("charge"), Compensate: calling("refund")}, confirming)
+		paying := sagaStep{Name: "charge", Do: calling("charge"), Compensate: calling("refund")}
+		if s.world.setup.Has("pivot") {
+			paying.Pivot, paying.Compensate = true, saga.Action[purchase]{}
+		}
+		add("direct", reserving, paying, confirming)
 	}
 	oncebox.Handle(s.Service, selling.name, selling.topic, func(ctx context.Context, tx Tx, c cart) error {
 		if _, err := sagas[c.Saga].Start(ctx, dedup.Key{Scope: dedup.Global, ID: c.ID}, purchase{ID: c.ID}); err != nil {

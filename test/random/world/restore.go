@@ -81,7 +81,7 @@ func (w *world) takeShopBack(to *backup) {
 		if !one.answered.Before(to.at) {
 			one.unanswered, one.answered = true, time.Time{}
 		}
-		one.held = false
+		one.held, one.refusals = false, 0
 	}
 }
 
@@ -89,15 +89,23 @@ func (w *world) takeShopBack(to *backup) {
 func (o operator) isReplayed() bool {
 	o.pass(2 * rest)
 	isPaused := func(r reader) bool { return o.homes[r.service] == o.db && o.ledger.isPaused(r.name) }
-	isRetried := func(one *intent) bool { return one.unanswered && !one.held && one.mayBeResent() }
+	isRetried := func(one *intent) bool { return one.unanswered && !one.held && !one.backsOff() && one.mayBeResent() }
 	return o.isUp(o.db) && !slices.ContainsFunc(o.readers(o.program), isPaused) && !slices.ContainsFunc(o.ledger.intents, isRetried)
 }
 
-// afterRestore does steps 5 and 6. An operator who is unsure decides each record and saga by itself instead.
+// afterRestore books again what was paid by hand, and does steps 5 and 6. An operator who is unsure decides each record and saga by itself instead.
 func (o operator) afterRestore() {
 	from := o.db.restoredFrom
 	o.db.restoredFrom = time.Time{}
-	if from.IsZero() || o.how.Has("unsure") {
+	if from.IsZero() {
+		return
+	}
+	for _, one := range o.bank.statement() {
+		if one.key == "" && o.db == o.homes["payments"] {
+			o.bookMovement(one)
+		}
+	}
+	if o.how.Has("unsure") {
 		return
 	}
 	if o.db == o.homes["payments"] {

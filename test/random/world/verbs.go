@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/oncebox/oncebox/test/random/rig"
 	"github.com/oncebox/oncebox/test/random/rig/script"
@@ -22,8 +23,8 @@ type verb struct {
 	name   string
 	weight int
 	do     func(*world, step)
-	// whom draws the step's name.
-	whom func(*drawing) string
+	// whom has the choices for the step's name. After "next" or "earlier" they are prefixes, of a new name or of one of the last three.
+	whom string
 	// how has groups of words, each after its chance in percent. A step has at most one word of a group.
 	how []string
 }
@@ -32,14 +33,18 @@ const services = "shop payments depot"
 
 // opening describes the site and the program. It is the first step, if a story has one.
 //
-//	paying, reminders, job         the program has that part
+//	paying, reminders, job, dues   the program has that part
 //	manual, reconciler             payments have that recovery path, and not SafeToRepeat
+//	abandon, retry-failure         the consumer "paying" has that recovery path, or that AfterFailure
+//	adyen, paypal, …               the bank is that provider, and not Stripe
+//	pivot                          the charge of a direct purchase can't be undone
 //	payments-apart, depot-apart    that service has a database of its own
 //	forever                        the broker deletes nothing
 //	fresh-keys                     each run of a handler gives its event a new key
 //	message-ids                    the receiver of events takes their message IDs for keys
-var opening = verb{"open", 0, func(*world, step) {}, among("mall"), []string{
+var opening = verb{"open", 0, func(*world, step) {}, "mall", []string{
 	"50 paying", "50 manual reconciler", "25 reminders", "15 job", "40 payments-apart", "30 depot-apart", "40 forever", "40 fresh-keys message-ids",
+	"15 abandon retry-failure", "40 adyen paypal checkout-com gocardless", "20 pivot", "10 dues",
 }}
 
 // verbs are described where they are carried out. These words give a message a cause to fail, which lasts until "fix":
@@ -52,45 +57,47 @@ var opening = verb{"open", 0, func(*world, step) {}, among("mall"), []string{
 //	unbooked    the charge succeeds, and its booking fails
 //	no-stock    the depot refuses
 //
-// A flaky message fails twice. A late price is older than all before it. After a quick step, the next one follows at once.
+// A split payment or refund has two calls: a fee comes first. A flaky message fails twice, and once between two calls. A late price is older
+// than all before it. After a quick step, the next one follows at once.
 var verbs = []verb{
 	// producers.go
-	{"send", 24, (*world).send, next("o"), []string{"40 other-account", "45 broken broken failing flaky flaky unreadable credit declined unbooked", "30 quick"}},
-	{"resend", 6, (*world).resend, earlier("o"), []string{"20 unreadable", "30 quick"}},
-	{"reuse", 2, (*world).reuse, earlier("o"), nil},
-	{"price", 4, (*world).price, next("v"), []string{"35 late", "40 broken flaky", "20 twice", "30 quick"}},
-	{"checkout", 10, (*world).checkout, next("c"), []string{"55 transfer transfer layaway direct", "30 no-stock declined failing", "30 quick"}},
-	{"pay", 6, (*world).pay, earlier("c"), []string{"25 twice"}},
-	{"request", 3, (*world).call, next("r"), []string{"20 flaky"}},
-	{"buy", 3, (*world).buy, next("b"), nil},
-	{"hook", 2, (*world).call, next("h"), nil},
-	{"retry", 3, (*world).retry, earlier("r", "b", "h"), nil},
+	{"send", 24, (*world).send, "next o", []string{"40 other-account", "45 broken broken failing flaky flaky unreadable credit declined unbooked", "25 split", "30 quick"}},
+	{"resend", 6, (*world).resend, "earlier o", []string{"20 unreadable", "30 quick"}},
+	{"reuse", 2, (*world).reuse, "earlier o", nil},
+	{"price", 4, (*world).price, "next v", []string{"35 late", "40 broken flaky", "20 twice", "30 quick"}},
+	{"checkout", 10, (*world).checkout, "next c", []string{"55 transfer transfer layaway direct", "35 no-stock declined declined failing flaky", "30 split", "30 quick"}},
+	{"pay", 6, (*world).pay, "earlier c", []string{"25 twice"}},
+	{"request", 3, (*world).call, "next r", []string{"20 flaky"}},
+	{"buy", 3, (*world).buy, "next b", []string{"30 split", "20 eager"}},
+	{"hook", 2, (*world).call, "next h", nil},
+	{"retry", 3, (*world).retry, "earlier r b h", nil},
 	// deploy.go
-	{"deploy", 8, (*world).deploy, among("shop " + services), []string{"60 hold hold no-defer", "35 lanes", "35 batch", "30 roll"}},
-	{"add", 2, (*world).addMailer, among("mailer"), nil},
-	{"rebuild", 3, (*world).rebuild, among("billing"), nil},
-	{"replace", 2, (*world).replace, among("billing"), nil},
-	{"retire", 2, (*world).retire, among("billing"), nil},
-	{"rekey", 2, (*world).rekey, among("billing"), []string{"40 careless"}},
-	{"fix", 4, (*world).fix, among("all"), nil},
+	{"deploy", 8, (*world).deploy, "shop " + services, []string{"60 hold hold no-defer", "35 lanes", "45 batch batch handle-all", "30 roll"}},
+	{"add", 2, (*world).addMailer, "mailer", nil},
+	{"rebuild", 3, (*world).rebuild, "billing", nil},
+	{"replace", 2, (*world).replace, "billing", nil},
+	{"retire", 2, (*world).retire, "billing", nil},
+	{"rekey", 2, (*world).rekey, "billing", []string{"40 careless"}},
+	{"fix", 4, (*world).fix, "all", nil},
 	// process.go and world.go
-	{"kill", 7, (*world).kill, among(services), []string{"90 1 2 3 4 5 6 7 8 9 10 12 14", "50 before"}},
-	{"lose", 5, (*world).lose, among(services + " bank bank"), []string{"90 1 2 3 4 5 6 7 8 9 10 12 14"}},
-	{"stop", 2, (*world).stop, among(services), nil},
-	{"away", 3, (*world).takeAway, among(services + " broker bank"), nil},
-	{"back", 5, (*world).bringBack, among("all"), nil},
-	{"wait", 3, (*world).wait, among("1m 1m 20m"), nil},
-	{"sleep", 5, (*world).sleep, among("40m 25h 120h 240h 240h 960h"), nil},
+	{"kill", 7, (*world).kill, services, []string{"90 1 2 3 4 5 6 7 8 9 10 12 14", "50 before"}},
+	{"lose", 3, (*world).lose, services, []string{"90 1 2 3 4 5 6 7 8 9 10 12 14"}},
+	{"upset", 4, (*world).upset, "bank", []string{"60 unsent throttled transient gateway breaks pays-and-breaks", "30 second"}},
+	{"stop", 2, (*world).stop, services, nil},
+	{"away", 3, (*world).takeAway, services + " broker bank", nil},
+	{"back", 5, (*world).bringBack, "all", nil},
+	{"wait", 3, (*world).wait, "1m 1m 20m", nil},
+	{"sleep", 5, (*world).sleep, "40m 25h 120h 240h 240h 960h", nil},
 	// operator.go, payments.go and restore.go
-	{"attend", 7, (*world).attend, among("all"), []string{"30 unsure"}},
-	{"drop", 2, (*world).giveUp, among("billing billing billing-2 paying"), nil},
-	{"pause", 3, (*world).pause, among("billing billing billing-2 paying till till stock answering clearing pricing"), nil},
-	{"cancel", 2, (*world).cancel, earlier("c"), nil},
-	{"erase", 2, (*world).erase, earlier("o"), []string{"60 drop"}},
-	{"resume", 2, (*world).resume, among("all"), nil},
-	{"reconcile", 2, (*world).reconcileDaily, among("payments"), []string{"40 unread"}},
-	{"backup", 5, (*world).backup, among("shop " + services), nil},
-	{"restore", 4, (*world).restore, among("shop " + services), []string{"40 oldest", "30 late", "30 answers-last"}},
+	{"attend", 7, (*world).attend, "all", []string{"30 unsure"}},
+	{"drop", 2, (*world).giveUp, "billing billing billing-2 paying", nil},
+	{"pause", 3, (*world).pause, "billing billing billing-2 paying till till stock answering clearing pricing", nil},
+	{"cancel", 2, (*world).cancel, "earlier c", nil},
+	{"erase", 2, (*world).erase, "earlier o", []string{"60 drop"}},
+	{"resume", 2, (*world).resume, "all", nil},
+	{"reconcile", 2, (*world).reconcileDaily, "payments", []string{"40 unread"}},
+	{"backup", 5, (*world).backup, "shop " + services, nil},
+	{"restore", 4, (*world).restore, "shop " + services, []string{"40 oldest", "30 late", "30 answers-last"}},
 }
 
 var verbsByName = func() map[string]verb {
@@ -101,7 +108,27 @@ var verbsByName = func() map[string]verb {
 	return all
 }()
 
-func parse(text string) (story, error) { return script.Parse(text, verbsByName) }
+// parse refuses names and words that would do nothing.
+func parse(text string) (story, error) {
+	s, err := script.Parse(text, verbsByName)
+	for _, one := range s {
+		of := verbsByName[one.Verb]
+		names := words(strings.Fields(of.whom))
+		_, noLength := time.ParseDuration(one.Name)
+		isLength := noLength == nil && (one.Verb == "wait" || one.Verb == "sleep")
+		if !isLength && !names.Has(one.Name) && (one.Name == "" || !names.HasAny("next", "earlier")) {
+			return nil, fmt.Errorf("step %q: its name must be like one of: %s", one, of.whom)
+		}
+		var known words
+		for _, group := range of.how {
+			known = append(known, strings.Fields(group)[1:]...)
+		}
+		if unknown := one.Without(known...); len(unknown) > 0 {
+			return nil, fmt.Errorf("step %q: %q is none of: %s", one, unknown[0], strings.Join(slices.Compact(known), " "))
+		}
+	}
+	return s, err
+}
 
 // mentions reports whether a story has a verb, a name or a word.
 func mentions(s story, word string) bool {
@@ -129,34 +156,28 @@ func draw(seed uint64) story {
 }
 
 func (d *drawing) step(of verb) step {
-	made := step{Verb: of.name, Name: of.whom(d)}
+	made := step{Verb: of.name, Name: d.name(strings.Fields(of.whom))}
 	for _, group := range of.how {
 		chance, choices, _ := strings.Cut(group, " ")
 		if percent, _ := strconv.Atoi(chance); d.IntN(100) < percent {
-			made.Words = append(made.Words, among(choices)(d))
+			made.Words = append(made.Words, d.among(strings.Fields(choices)))
 		}
 	}
 	return made
 }
 
-func among(choices string) func(*drawing) string {
-	all := strings.Fields(choices)
-	return func(d *drawing) string { return all[d.IntN(len(all))] }
-}
+func (d *drawing) among(choices []string) string { return choices[d.IntN(len(choices))] }
 
-func next(prefix string) func(*drawing) string {
-	return func(d *drawing) string {
-		d.counts[prefix]++
-		return fmt.Sprint(prefix, d.counts[prefix])
-	}
-}
-
-// earlier draws one of the last three names with a prefix.
-func earlier(prefixes ...string) func(*drawing) string {
-	return func(d *drawing) string {
-		prefix := prefixes[d.IntN(len(prefixes))]
+func (d *drawing) name(choices []string) string {
+	switch choices[0] {
+	case "next":
+		d.counts[choices[1]]++
+		return fmt.Sprint(choices[1], d.counts[choices[1]])
+	case "earlier":
+		prefix := d.among(choices[1:])
 		return fmt.Sprint(prefix, max(1, d.counts[prefix]-d.IntN(3)))
 	}
+	return d.among(choices)
 }
 
 // numberIn returns the first number among a step's words, or 0.

@@ -1,12 +1,14 @@
 package world
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"log/slog"
 	"slices"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
 	"github.com/oncebox/oncebox/test/random/world/site"
 )
 
@@ -36,7 +38,9 @@ type world struct {
 	deaths    chan struct{}
 
 	brokerAway bool
-	faults     []fault // that show before the end
+	// resumed has the payments that the operator has let go on after their fee.
+	resumed map[string]bool
+	faults  []fault // that show before the end
 }
 
 // database is one of the site, with the processes that use it.
@@ -74,11 +78,11 @@ func play(open site.Open, s story, log io.Writer) []fault {
 }
 
 func newWorld(open site.Open, s story, log io.Writer) *world {
-	w := &world{story: s, began: time.Now(), log: log, ledger: newLedger(), deaths: make(chan struct{}, 1)}
+	w := &world{story: s, began: time.Now(), log: log, ledger: newLedger(), resumed: make(map[string]bool), deaths: make(chan struct{}, 1)}
 	if len(s) > 0 && s[0].Verb == opening.name {
 		w.setup = s[0].Words
 	}
-	w.site, w.bank = open(w.keeps()), newBank(w.ledger)
+	w.site, w.bank = open(w.keeps()), newBank(w.ledger, w.setup)
 	w.databases = []*database{{}}
 	w.homes = map[string]*database{"shop": w.databases[0], "payments": w.databases[0], "depot": w.databases[0]}
 	for i, service := range []string{"payments", "depot"} {
@@ -148,7 +152,9 @@ func (w *world) sleep(s step) {
 	length, _ := time.ParseDuration(s.Name)
 	w.pass(rest)
 	w.skip(length)
-	w.send(step{Name: fmt.Sprint("t", len(w.ledger.intents))})
+	fresh := step{Verb: "send", Name: fmt.Sprint("t", len(w.ledger.intents))}
+	w.tell("%v, so that the sweeper sees no backlog", fresh)
+	w.send(fresh)
 	w.pass(rest)
 	for _, db := range w.databases {
 		w.operatorAt(db, nil).sweep()
@@ -227,13 +233,24 @@ func (w *world) bringBack(step) {
 	w.supervise()
 }
 
-// lose loses the next answer of the bank, or that of a database's nth call from now.
-func (w *world) lose(s step) {
-	if s.Name == "bank" {
-		w.bank.loseAnswer()
-		w.noteDoubt(w.homes["payments"])
-		return
+// upset gives the next call of the bank a fault, or with "second" the call after that.
+func (w *world) upset(s step) {
+	if s.Has("second") {
+		w.bank.plan("")
 	}
+	fault := fakeprovider.LoseAnswer
+	for _, word := range s.Words {
+		fault = cmp.Or(bankFaults[word], fault)
+	}
+	w.bank.plan(fault)
+	w.noteDoubt(w.homes["payments"])
+	if s.HasAny("breaks", "pays-and-breaks") { // a provider may give each retry that answer
+		w.ledger.doubts = true
+	}
+}
+
+// lose loses the answer of a database's nth call from now.
+func (w *world) lose(s step) {
 	db := w.homes[s.Name]
 	if p := db.running(); p != nil {
 		p.link.LoseAnswer(max(numberIn(s), 1))
@@ -241,28 +258,35 @@ func (w *world) lose(s step) {
 	}
 }
 
-// noteDoubt is called when a payment's outcome may become unknown. With manual recovery, its saga then waits for the operator.
+// noteDoubt is called when a payment's outcome may become unknown. Its saga then waits for the operator, if the recovery path is
+// manual, if the provider may not know the call again, or if the reconciler finds only a fee.
 func (w *world) noteDoubt(db *database) {
-	if w.setup.Has("manual") && db == w.homes["payments"] {
+	needsOperator := w.setup.HasAny("manual", "abandon", "checkout-com", "gocardless") || w.setup.Has("reconciler") && mentions(w.story, "split")
+	if needsOperator && db == w.homes["payments"] {
 		w.ledger.doubts = true
 	}
 }
 
-// finishRounds is how often the operator comes back at the end. Each round lets every timeout pass once.
-const finishRounds = 12
+// finishRounds is how often the operator comes back at the end. Each round lets every timeout and every pause before a retry pass once.
+// After idleRounds in which nothing has changed and nothing is stuck, the faults stand.
+const finishRounds, idleRounds = 24, 3
 
 // finish ends all outages and fixes all causes. Then the operator must get the books right, and `oncebox stuck` empty.
 func (w *world) finish() (found []fault) {
 	w.tell("> the end")
 	w.bringBack(step{})
 	w.fix(step{})
-	for round := 0; round < finishRounds && len(w.faults) == 0; round++ {
+	for round, idle := 0, 0; round < finishRounds && idle < idleRounds && len(w.faults) == 0; round++ {
 		w.pass(rest)
 		w.attend(step{})
 		w.resume(step{}) // a pause that a restore has lost is not listed
 		w.retire(step{})
 		w.pass(rest)
+		before := found
 		found = w.judge()
+		if idle++; !slices.Equal(before, found) || slices.ContainsFunc(found, fault.isStuck) {
+			idle = 0
+		}
 		if round > 0 && !slices.ContainsFunc(found, fault.mayPass) { // the first round may leave copies that are not due yet
 			break
 		}

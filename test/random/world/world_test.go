@@ -91,6 +91,7 @@ func (c *tally) add(number int, s story, faults []fault) bool {
 	}
 	if len(faults) > 0 {
 		c.failures = append(c.failures, failure{number, s, faults[0]})
+		fmt.Printf("history %d: %v\n", number, faults[0])
 	}
 	return len(faults) > 0
 }
@@ -193,7 +194,7 @@ func replayStory(t *testing.T) {
 	counted := &tally{known: make(map[int][]int)}
 	counted.add(1, s, faults)
 	for i := range counted.known {
-		fmt.Println("known:", knownFailures[i].what)
+		fmt.Println("this is not counted, since it is known:", knownFailures[i].what)
 	}
 	if len(counted.failures) > 0 {
 		t.Fail()
@@ -258,6 +259,13 @@ func TestExemptions_AreInTheGuarantees(t *testing.T) {
 	require.NoError(t, err)
 	for _, sentence := range exemptions {
 		require.True(t, strings.Contains(string(page), sentence), sentence)
+	}
+}
+
+func TestStories_WithAMistakeAreRefused(t *testing.T) {
+	for _, text := range []string{"sned o1", "send", "send o1 brokn", "kill shpo 3", "pause biling", "sleep 3d"} {
+		_, err := parse(text)
+		require.Error(t, err, text)
 	}
 }
 

@@ -83,8 +83,17 @@ var guards = []guard{
 		{engine + "recovery.go", "e.answer, e.finding = found.answer, found", "return l.run(ctx, e, o, true)"},
 		{entry, "fate := e.Fate()\n\tswitch {", "e.FirstAt = now"},
 	}},
+	{"forgetful", "a call with a lost answer is repeated at a provider that may have forgotten it", []cut{
+		{"dedup/provider/profile.go", "if p.RemembersErrors == Yes {", "unknown = success"},
+	}},
+	{"half-paid", "the letter of a payment whose first call has succeeded is forecast to run, with new keys", []cut{
+		{forecast, "switch released := record.Status == dedup.Processing", "effect = effect && record.Status != dedup.Failed"},
+	}},
 
 	// Sagas.
+	{"half-done", "a saga turns back from a step whose first call has moved money", []cut{
+		{"saga/perform.go", "harmless := e.plan[e.plan.index(e.found.Step)].Harmless", "is = false"},
+	}},
 	{"needless-undo", "a compensation runs although its command has not", []cut{
 		{receiver, "var result []byte\n\tvar book", `needed, of = true, []byte("{}")`},
 	}},

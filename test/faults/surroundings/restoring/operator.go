@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
 )
 
@@ -37,36 +36,21 @@ func (h *history) oncebox(ctx context.Context, into any, args ...string) error {
 
 // recover follows docs/deployment.md.
 func (h *history) recover(ctx context.Context) error {
-	if err := h.protect(ctx); err != nil {
+	if err := h.oncebox(ctx, nil, "restore", "begin", "--why", "restored"); err != nil {
 		return err
 	}
-	deadline.Sleep(ctx, h.Pause)
-	if h.OnNATS {
-		if err := h.rewind(ctx); err != nil {
-			return err
-		}
-	}
-	if err := h.outlastTimeouts(ctx); err != nil {
+	if err := h.rewind(ctx); err != nil {
 		return err
 	}
 	if err := h.open(ctx); err != nil {
-		return err
-	}
-	again := h.During
-	if !h.OnNATS { // the senders send again
-		again = slices.Concat(h.Before, h.Lost, h.Down, h.During)
-	}
-	if err := h.place(ctx, again, false); err != nil {
 		return err
 	}
 	h.retryRequests(ctx)
 	if err := h.awaitQuiet(ctx, false); err != nil {
 		return unlessRestless(h, err)
 	}
-	if !h.Former {
-		if err := h.oncebox(ctx, nil, "restore", "end", "--why", "replayed"); err != nil {
-			return err
-		}
+	if err := h.oncebox(ctx, nil, "restore", "end", "--why", "replayed"); err != nil {
+		return err
 	}
 	return unlessRestless(h, h.decideAll(ctx))
 }
@@ -77,30 +61,6 @@ func unlessRestless(h *history, err error) error {
 		h.logger.Error(err.Error())
 		return nil
 	}
-	return err
-}
-
-func (h *history) protect(ctx context.Context) error {
-	if !h.Former {
-		return h.oncebox(ctx, nil, "restore", "begin", "--why", "restored")
-	}
-	for name := range strings.SplitSeq(payers+",saga,purchase", ",") {
-		_ = h.oncebox(ctx, nil, "claims", "distrust", "--consumer", name, "--for", "1s", "--why", "restored") // it refuses one that the backup lacks
-	}
-	return nil
-}
-
-// outlastTimeouts makes the timeouts of the backup due, as they are after a restore that takes hours.
-func (h *history) outlastTimeouts(ctx context.Context) error {
-	if !h.Late {
-		return nil
-	}
-	pool, err := connect(ctx, h.Shop)
-	if err != nil {
-		return err
-	}
-	defer pool.Close()
-	_, err = pool.Exec(ctx, `UPDATE oncebox.saga_timer SET due_at = now() WHERE due_at > now()`)
 	return err
 }
 
@@ -123,9 +83,6 @@ func (h *history) decideAll(ctx context.Context) error {
 	for end := time.Now().Add(h.Patience); time.Now().Before(end); {
 		if err := h.awaitQuiet(ctx, true); err != nil {
 			return err
-		}
-		if h.Job && !h.duesAfter.Load() {
-			continue
 		}
 		now, err := h.waiting(ctx)
 		switch {
@@ -168,9 +125,9 @@ func (h *history) reconcile(ctx context.Context, stands bool) error {
 	}
 	var report struct {
 		Found []struct {
-			What, Claim, Consumer, State string
-			Objects                      []string
-			Resolved                     bool
+			What, Consumer string
+			Objects        []string
+			Resolved       bool
 		}
 		Unexplained []string
 	}
@@ -180,12 +137,8 @@ func (h *history) reconcile(ctx context.Context, stands bool) error {
 		return books[slices.IndexFunc(books, func(one fakeprovider.Charge) bool { return one.ID == object })].Intent
 	}
 	for _, one := range report.Found {
-		switch {
-		case err != nil:
-		case one.What == "unrecorded" && one.Resolved && (one.Consumer == "paying" || one.Consumer == "collecting"):
+		if err == nil && one.What == "unrecorded" && one.Resolved && (one.Consumer == "paying" || one.Consumer == "collecting") {
 			_, err = h.pool.Exec(ctx, `INSERT INTO effect VALUES ($1, 'booked')`, intentOf(one.Objects[0]))
-		case one.What == "reversed":
-			err = h.turnBack(ctx, one.Claim)
 		}
 	}
 	if err != nil || !stands {
@@ -195,40 +148,13 @@ func (h *history) reconcile(ctx context.Context, stands bool) error {
 	return os.WriteFile(explained, []byte(string(before)+"\n"+strings.Join(report.Unexplained, "\n")), 0o600)
 }
 
-// turnBack lets the saga of a refunded payment turn back.
-func (h *history) turnBack(ctx context.Context, claim string) error {
-	var record struct {
-		State, Saga string
-		Version     int64
-	}
-	var instance struct{ Undoing bool }
-	err := h.oncebox(ctx, &record, "records", "show", claim)
-	if err == nil {
-		err = h.oncebox(ctx, &instance, "saga", "show", record.Saga)
-	}
-	if err == nil && !instance.Undoing {
-		err = h.oncebox(ctx, nil, "saga", "turn-back", record.Saga, "--why", "refunded")
-	}
-	if err == nil && record.State == "unresolved" {
-		_ = h.oncebox(ctx, nil, "records", "complete", claim, "--expect-version", fmt.Sprint(record.Version), "--why", "paid") // if it has changed, next round
-	}
-	return err
-}
-
 // eventsOf returns the books as Stripe's events.
 func eventsOf(books []fakeprovider.Charge) string {
 	var lines strings.Builder
 	lines.WriteString(`{"object": "event", "id": "evt_0", "type": "balance.available", "data": {"object": {"object": "balance"}}}` + "\n")
 	for _, one := range books {
-		kind, event, of := "charge", "charge.succeeded", ""
-		if order, is := strings.CutPrefix(one.Intent, refundOf("")); is {
-			kind, event = "refund", "refund.created"
-			if paid := slices.IndexFunc(books, func(other fakeprovider.Charge) bool { return other.Intent == order }); paid >= 0 {
-				of = fmt.Sprintf(`, "charge": %q`, books[paid].ID)
-			}
-		}
-		fmt.Fprintf(&lines, `{"object": "event", "id": "evt_%s", "type": %q, "request": {"idempotency_key": %q}, `, one.ID, event, one.Key)
-		fmt.Fprintf(&lines, `"data": {"object": {"id": %q, "object": %q, "status": "succeeded", "amount": 100, "currency": "eur"%s}}}`+"\n", one.ID, kind, of)
+		fmt.Fprintf(&lines, `{"object": "event", "id": "evt_%s", "type": "charge.succeeded", "request": {"idempotency_key": %q}, `, one.ID, one.Key)
+		fmt.Fprintf(&lines, `"data": {"object": {"id": %q, "object": "charge", "status": "succeeded", "amount": 100, "currency": "eur"}}}`+"\n", one.ID)
 	}
 	return lines.String()
 }

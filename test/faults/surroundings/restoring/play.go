@@ -14,7 +14,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -29,14 +28,12 @@ import (
 
 // Stage is where a story is played.
 type Stage struct {
-	// Shop and Depot are the addresses of two databases with the tables of oncebox and [Tables]. Only a story with DepotApart needs the second.
-	Shop, Depot string
+	// Shop is the address of a database with the tables of oncebox and [Tables].
+	Shop string
 	// NATS is the server's address, and Command the path of a built oncebox.
 	NATS, Command string
 	// Backup takes a backup of a database. Its result restores that, and returns the address from then on.
 	Backup func(ctx context.Context, address string) (restore func(context.Context) (string, error), err error)
-	// Former protects as release e0af4f26 did: it distrusts the consumers that the backup knows, and holds nothing back.
-	Former bool
 	// Patience is how long the operator goes on before a history counts as stalled.
 	Patience time.Duration
 }
@@ -50,12 +47,10 @@ type history struct {
 	provider  *fakeprovider.Server
 	transport *provider.Transport
 	js        jetstream.JetStream
-	lastDues  atomic.Int64 // in Unix seconds; 0 until the disaster
-	duesAfter atomic.Bool  // the job has come to a later time
 
-	pool, depot *pgxpool.Pool
-	requests    map[Way]http.Handler
-	stopShop    func() error
+	pool     *pgxpool.Pool
+	requests map[Way]http.Handler
+	stopShop func() error
 
 	logger        *slog.Logger
 	mu            sync.Mutex
@@ -85,7 +80,7 @@ func (h *history) started() int {
 func Play(ctx context.Context, story Story, on Stage) (found Result, err error) {
 	h := &history{Story: story, Stage: on, name: "r" + strings.ToLower(rand.Text()[:10]), orders: make(map[string]Order)}
 	h.logger = slog.New(slog.NewTextHandler(h, nil))
-	for _, one := range slices.Concat(story.Before, story.Lost, story.Down, story.During) {
+	for _, one := range slices.Concat(story.Before, story.Lost, story.Down) {
 		h.orders[one.ID] = one
 	}
 	if h.transport, err = provider.NewTransport(provider.StripeV1(), provider.TransportConfig{}); err != nil {
@@ -100,30 +95,15 @@ func Play(ctx context.Context, story Story, on Stage) (found Result, err error) 
 	}
 	defer func() { _ = os.RemoveAll(h.folder) }()
 	defer func() { found.Log, found.Commands = h.log.String(), h.commands }()
-	if story.OnNATS {
-		conn, err := natsgo.Connect(on.NATS)
-		if err != nil {
-			return found, err
-		}
-		defer conn.Close()
-		if h.js, err = jetstream.New(conn); err != nil {
-			return found, err
-		}
-		defer h.dropStreams(ctx)
+	conn, err := natsgo.Connect(on.NATS)
+	if err != nil {
+		return found, err
 	}
-	if story.DepotApart {
-		if h.depot, err = connect(ctx, on.Depot); err != nil {
-			return found, err
-		}
-		defer h.depot.Close()
-		depot := h.service(h.depot)
-		h.addDepot(depot)
-		stop, err := h.run(ctx, depot)
-		if err != nil {
-			return found, err
-		}
-		defer func() { _ = stop() }()
+	defer conn.Close()
+	if h.js, err = jetstream.New(conn); err != nil {
+		return found, err
 	}
+	defer h.dropStreams(ctx)
 	if err := h.open(ctx); err != nil {
 		return found, err
 	}
@@ -176,54 +156,36 @@ func (h *history) open(ctx context.Context) error {
 	return nil
 }
 
-// loseWork takes a backup amid the work, goes on, and restores it.
+// loseWork takes a backup, goes on, and restores it.
 func (h *history) loseWork(ctx context.Context) error {
-	if err := h.placeAndWait(ctx, h.Before, h.BackupAfter); err != nil {
+	if err := errors.Join(h.place(ctx, h.Before, true), h.awaitQuiet(ctx, true)); err != nil {
 		return err
 	}
 	restore, err := h.Backup(ctx, h.Shop)
 	if err != nil {
 		return fmt.Errorf("back up: %w", err)
 	}
-	if err := errors.Join(h.placeAndWait(ctx, h.Lost, h.DisasterAfter), h.stopShop()); err != nil {
+	if err := errors.Join(h.place(ctx, h.Lost, true), h.awaitQuiet(ctx, true), h.stopShop()); err != nil {
 		return err
 	}
-	h.lastDues.Store(time.Now().Unix())
-	if h.Late {
-		h.provider.Advance(48 * time.Hour)
-	}
+	h.provider.Advance(48 * time.Hour)
 	if h.Shop, err = restore(ctx); err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	if h.OnNATS {
-		return h.place(ctx, h.Down, false)
-	}
-	return nil
-}
-
-func (h *history) placeAndWait(ctx context.Context, orders []Order, length time.Duration) error {
-	if err := h.place(ctx, orders, true); err != nil || length >= 0 {
-		deadline.Sleep(ctx, length)
-		return err
-	}
-	return h.awaitQuiet(ctx, true)
+	return h.place(ctx, h.Down, false)
 }
 
 // place sends the messages of orders, and their requests if asked to.
-func (h *history) place(ctx context.Context, orders []Order, requests bool) (err error) {
+func (h *history) place(ctx context.Context, orders []Order, requests bool) error {
 	for _, one := range orders {
-		payload, _ := json.Marshal(one) // it has only plain fields
-		switch topic := h.topic(string(one.Way)); {
-		case one.isRequest():
+		if one.isRequest() {
 			if requests {
 				h.request(ctx, one)
 			}
-		case h.OnNATS:
-			_, err = h.js.PublishMsg(ctx, &natsgo.Msg{Subject: topic, Header: natsgo.Header{"name": {"Order"}}, Data: payload})
-		default:
-			_, err = h.pool.Exec(ctx, `INSERT INTO "watermill_`+topic+`" (uuid, metadata, payload) VALUES (gen_random_uuid(), '{"name": "Order"}', $1)`, payload)
+			continue
 		}
-		if err != nil {
+		payload, _ := json.Marshal(one) // it has only plain fields
+		if _, err := h.js.PublishMsg(ctx, &natsgo.Msg{Subject: h.topic(string(one.Way)), Header: natsgo.Header{"name": {"Order"}}, Data: payload}); err != nil {
 			return fmt.Errorf("place %s: %w", one.ID, err)
 		}
 	}

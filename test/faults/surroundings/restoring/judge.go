@@ -5,11 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 )
 
 // Result is the end of a history.
@@ -34,54 +31,32 @@ func (r Result) Faults() string {
 
 // wants returns the effects of an order.
 func (o Order) wants() []string {
-	switch {
-	case o.Way == ByGuard:
+	switch o.Way {
+	case ByGuard:
 		return []string{"charged"}
-	case o.Way == ByPurchase:
+	case ByPurchase:
 		return []string{"charged", "confirmed"}
-	case o.Way != BySaga:
-		return []string{"charged", "booked"}
-	case o.Refused:
-		return []string{"reserved", "released", "charged", "refunded"}
 	}
-	return []string{"reserved", "charged", "shipped", "confirmed"}
+	return []string{"charged", "booked"}
 }
 
 func (h *history) judge(ctx context.Context) (found Result, err error) {
-	counts, dues := make(map[string]int), []int64{}
+	rows, _ := h.pool.Query(ctx, `SELECT order_id || ' ' || what FROM effect`)
+	effects, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	if err != nil {
+		return found, err
+	}
 	for _, one := range h.provider.Books() {
 		found.Payments++
-		if order, is := strings.CutPrefix(one.Intent, refundOf("")); is {
-			counts[order+" refunded"]++
-			continue
-		}
-		counts[one.Intent+" charged"]++
-		if second, err := strconv.ParseInt(strings.TrimPrefix(one.Intent, "dues"), 10, 64); err == nil {
-			dues = append(dues, second)
-		}
+		effects = append(effects, one.Intent+" charged")
 	}
-	for _, pool := range []*pgxpool.Pool{h.pool, h.depot} {
-		if pool == nil {
-			continue
-		}
-		rows, _ := pool.Query(ctx, `SELECT order_id || ' ' || what FROM effect`)
-		effects, err := pgx.CollectRows(rows, pgx.RowTo[string])
-		if err != nil {
-			return found, err
-		}
-		for _, one := range effects {
-			counts[one]++
-		}
+	counts, wanted := make(map[string]int), make(map[string]bool)
+	for _, one := range effects {
+		counts[one]++
 	}
-	wanted := make(map[string]bool)
 	for _, one := range h.orders {
 		for _, what := range one.wants() {
 			wanted[one.ID+" "+what] = true
-		}
-	}
-	if len(dues) > 0 { // a job that the backup lacks begins anew, and owes nothing for the time of the disaster
-		for second := slices.Min(dues); second <= slices.Max(dues); second++ {
-			wanted[duesOf(second)+" charged"] = true
 		}
 	}
 	for _, effect := range slices.Sorted(maps.Keys(counts)) {

@@ -1,75 +1,16 @@
 package restoring
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
-
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/oncebox/oncebox/internal/deadline"
 )
 
-const listTables = `SELECT oid::regclass::text FROM pg_class WHERE relkind = 'r' AND relnamespace::regnamespace::text IN ('public', 'oncebox')`
-
-// Snapshot is a [Stage].Backup that reads all tables in one transaction, and later puts their rows back. It costs a tenth of a dump.
-func Snapshot(ctx context.Context, address string) (restore func(context.Context) (string, error), err error) {
-	rows, sequences := make(map[string]*bytes.Buffer), ""
-	err = inTransaction(ctx, address, func(tx pgx.Tx, tables []string) error {
-		for _, name := range tables {
-			rows[name] = new(bytes.Buffer)
-			if _, err := tx.Conn().PgConn().CopyTo(ctx, rows[name], "COPY "+name+" TO STDOUT"); err != nil {
-				return err
-			}
-		}
-		return tx.QueryRow(ctx, `SELECT string_agg(format('SELECT setval(%L, %s, %L);', format('%I.%I', schemaname, sequencename),
-			coalesce(last_value, start_value), last_value IS NOT NULL), '') FROM pg_sequences`).Scan(&sequences)
-	})
-	return func(ctx context.Context) (string, error) {
-		return address, inTransaction(ctx, address, func(tx pgx.Tx, tables []string) error {
-			if _, err := tx.Exec(ctx, "SET LOCAL session_replication_role = replica;"+sequences); err != nil {
-				return err
-			}
-			for _, name := range tables {
-				_, err := tx.Exec(ctx, "DELETE FROM ONLY "+name)
-				if kept := rows[name]; err == nil && kept != nil && kept.Len() > 0 {
-					_, err = tx.Conn().PgConn().CopyFrom(ctx, kept, "COPY "+name+" FROM STDIN")
-				}
-				if err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-	}, err
-}
-
-// inTransaction locks all tables before it takes its snapshot, as pg_dump must: TRUNCATE does not respect one.
-func inTransaction(ctx context.Context, address string, use func(tx pgx.Tx, tables []string) error) error {
-	conn, err := pgx.Connect(ctx, address)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = conn.Close(ctx) }()
-	found, _ := conn.Query(ctx, listTables)
-	tables, err := pgx.CollectRows(found, pgx.RowTo[string])
-	if err != nil {
-		return err
-	}
-	return pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{IsoLevel: pgx.RepeatableRead}, func(tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, "LOCK "+strings.Join(tables, ", ")+" IN ACCESS SHARE MODE"); err != nil {
-			return err
-		}
-		return use(tx, tables)
-	})
-}
-
 // topics are all that a history uses.
-var topics = []string{string(ByMessage), string(ByDelay), string(BySaga), string(ByPurchase), "due", "answers", "stock", "parcels"}
+var topics = []string{string(ByMessage), string(ByDelay), string(ByPurchase), "due"}
 
 // rewind deletes the durables of the restored database, as the manual says.
 func (h *history) rewind(ctx context.Context) error {
@@ -85,9 +26,7 @@ func (h *history) rewind(ctx context.Context) error {
 			}
 		}
 		for _, name := range names {
-			if !h.DepotApart || !strings.HasPrefix(name, "depot-") {
-				err = errors.Join(err, stream.DeleteConsumer(ctx, name))
-			}
+			err = errors.Join(err, stream.DeleteConsumer(ctx, name))
 		}
 		if err != nil {
 			return err
@@ -127,11 +66,7 @@ var errRestless = errors.New("the work does not end")
 
 // traffic returns how many messages were ever sent, and names something that is busy.
 func (h *history) traffic(ctx context.Context, delays bool) (sent int64, busy string, err error) {
-	for _, pool := range []*pgxpool.Pool{h.pool, h.depot} {
-		if pool != nil && err == nil && busy == "" {
-			err = pool.QueryRow(ctx, whatIsBusy, delays).Scan(&busy)
-		}
-	}
+	err = h.pool.QueryRow(ctx, whatIsBusy, delays).Scan(&busy)
 	for i := 0; i < len(topics) && err == nil && busy == ""; i++ {
 		var count int64
 		var unread string
@@ -156,12 +91,6 @@ const whatIsBusy = `SELECT CASE
 
 // backlog returns how many messages a topic has, and the position of a reader that is behind.
 func (h *history) backlog(ctx context.Context, topic string) (count int64, behind string, err error) {
-	if !h.OnNATS {
-		err = h.pool.QueryRow(ctx, `SELECT count(*), coalesce(min("offset"::text) FILTER (WHERE NOT EXISTS (
-			SELECT FROM "watermill_offsets_`+topic+`" WHERE (last_processed_transaction_id, offset_acked) >= (transaction_id, "offset")
-		)), '') FROM "watermill_`+topic+`"`).Scan(&count, &behind)
-		return count, behind, err
-	}
 	stream, err := h.js.Stream(ctx, topic)
 	if err != nil {
 		return 0, "", err
@@ -171,7 +100,7 @@ func (h *history) backlog(ctx context.Context, topic string) (count int64, behin
 		if one.Config.Durable == "" { // a sink's, which looks for first copies
 			continue
 		}
-		if one.Delivered.Stream < state.LastSeq || one.NumAckPending > 0 && one.Name != "answers" { // an early answer waits in its lane
+		if one.Delivered.Stream < state.LastSeq || one.NumAckPending > 0 {
 			behind = fmt.Sprintf("%d of %d delivered, %d unacked, %d pulls wait", one.Delivered.Stream, state.LastSeq, one.NumAckPending, one.NumWaiting)
 		}
 	}

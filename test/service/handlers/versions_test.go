@@ -1,7 +1,9 @@
-package calls_test
+package handlers_test
 
 import (
 	"context"
+	"errors"
+	"log/slog"
 	"strconv"
 	"testing"
 	"time"
@@ -16,6 +18,8 @@ import (
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
+var errOwn = errors.New("an error of its own")
+
 // plan is a leased consumer of one entity. The ID of a message is its version.
 type plan struct {
 	*consumer.Leased
@@ -29,7 +33,7 @@ func newPlan(t *testing.T) plan {
 	st, err := postgres.New(db.Pool, postgres.Config{Schema: db.Schema})
 	require.NoError(t, err)
 	leased, err := consumer.NewLeased(st, consumer.LeasedConfig{Recovery: consumer.Manual(), Config: consumer.Config{
-		Name: "plans", Key: consumer.MessageUUID(), NackDelay: -1, Logger: discard,
+		Name: "plans", Key: consumer.MessageUUID(), NackDelay: -1, Logger: slog.New(slog.DiscardHandler),
 		Version: func(msg *message.Message) (string, int64, error) {
 			version, err := strconv.ParseInt(msg.UUID, 10, 64)
 			return "plan", version, err
