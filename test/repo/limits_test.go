@@ -42,6 +42,7 @@ var limits = map[string]string{
 	"`Idempotency-Key`":               "dedup.MaxIDBytes",
 	"body of a request":               "consumer/httpguard.DefaultMaxBodyBytes",
 	"JSON that is compared by value":  "dedup.MaxJSONBytes dedup.MaxJSONDepth dedup.maxDigits",
+	"fields of a form":                "consumer/httpguard.mostFields",
 	"body of a webhook":               "consumer/webhook.DefaultMaxBodyBytes",
 	"events in a request":             "consumer/webhook.bytesPerEvent consumer/webhook.labelBytesPerEvent",
 	"challenge":                       "consumer/webhook.MaxChallengeBytes",
