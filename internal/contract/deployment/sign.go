@@ -54,11 +54,16 @@ func (r *Deployment) neighbours(all contracts, name string) (others []contract.N
 	for other := range all.observers {
 		all.of(other)
 	}
+	for _, own := range r.Consumers {
+		if own.Outset.Rebuilds != "" { // it may be new too
+			all.of(own.Name)
+		}
+	}
 	for _, other := range slices.Sorted(maps.Keys(all.byName)) {
 		one := contract.Neighbour{Contract: all.of(other), Name: other}
 		_, one.HasRun = all.reports[other]
 		if own := r.named(other); own != nil {
-			one.Next = &own.Terms
+			one.Next, one.Rebuilt = &own.Terms, []string{own.Outset.Rebuilds}
 		}
 		if began := all.outsets[other]; began != nil && began.Lineage != nil {
 			one.Rebuilt = began.Lineage.Earlier

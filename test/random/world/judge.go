@@ -33,10 +33,6 @@ func (f fault) String() string { return string(f.verdict) + ": " + f.text + ": "
 // mayPass reports whether time or the operator may still mend a fault.
 func (f fault) mayPass() bool { return f.verdict == vanished }
 
-const stuckText = "advice does not end "
-
-func (f fault) isStuck() bool { return strings.HasPrefix(f.text, stuckText) }
-
 // The exemptions are all that the ledger lets go, or that stories leave out. Each is a sentence of docs/guarantees.md.
 const (
 	// A producer resends for six days at most.
@@ -187,7 +183,7 @@ func (a *audit) checkReader(name string) {
 		}
 		for _, later := range owed[i+1:] {
 			passes := later.account() == earlier.account() && place(later) >= 0 && place(later) < place(earlier)
-			a.expect(!passes, reordered, "in "+name+", a message passes an earlier one of its key", lineOf(name, later.Name))
+			a.expect(!passes, reordered, cmp.Or(earlier.risk, "in "+name+", a message passes an earlier one of its key"), lineOf(name, later.Name))
 		}
 	}
 }
@@ -294,7 +290,7 @@ func (a *audit) checkJob() {
 func (a *audit) checkStuck() {
 	for _, db := range a.databases {
 		for _, need := range a.operatorAt(db, nil).needs() {
-			a.expect(false, vanished, stuckText+string(need.Kind), need.String())
+			a.expect(false, vanished, "advice does not end "+string(need.Kind), need.String())
 		}
 	}
 }

@@ -148,6 +148,7 @@ var knownFailures = []knownFailure{
 
 // mendedStories have each shown a fault once. A test plays them in memory and on real servers.
 var mendedStories = []string{
+	"send o1; backup shop; rebuild billing; add mailer; replace billing; restore shop",
 	"deploy shop no-defer; send o1 credit; rebuild billing; sleep 240h; add mailer",
 	"kill payments 14; rekey billing; sleep 240h; rebuild billing",
 	"rekey billing; restore shop; send o1 credit; sleep 25h",

@@ -23,6 +23,9 @@ func (o operator) decideRecord(claim dedup.ClaimID) {
 	record, err := o.store.Repairs.FindRecord(context.Background(), claim)
 	check(err)
 	choices := repair.ForRecord(record)
+	if len(choices) == 0 {
+		return
+	}
 	wanted := o.movementOfCall(record)
 	letters := o.letters(repair.ListLetters{Selection: triage.Selection{Consumer: record.Consumer.Name}})
 	if i := slices.IndexFunc(letters, func(l letter) bool { return l.Letter.ClaimID == record.ClaimID }); i >= 0 {
@@ -34,6 +37,11 @@ func (o operator) decideRecord(claim dedup.ClaimID) {
 			return
 		}
 		wanted = movement{kind: movementOf(l.effect), id: l.intent.Name}
+	}
+	if wanted.kind == "refund" && o.isHalfPaid(movement{kind: "charge", id: wanted.id}) { // its reason asks to undo by hand what there is
+		o.undoByHand("charge", o.ledger.intent(wanted.id))
+		o.choose(choices, func(premise repair.Premise) bool { return premise == repair.IfBookedByHand })
+		return
 	}
 	if o.isHalfPaid(wanted) {
 		first := !o.resumed[wanted.String()]
@@ -128,11 +136,12 @@ func (o operator) reconcile(action repair.Reconcile) compare.Result {
 			continue
 		}
 		for i, one := range statement {
-			if slices.Contains(found.Objects, objectOf(i)) && !o.how.Has("unread") {
-				o.bookMovement(one)
-			}
-			if slices.Contains(found.Objects, objectOf(i)) && o.isHalfPaid(one.whole()) {
+			switch {
+			case !slices.Contains(found.Objects, objectOf(i)):
+			case o.isHalfPaid(one.whole()):
 				o.ledger.intent(one.id).risk = "reconcile completes half a payment"
+			case !o.how.Has("unread"):
+				o.bookMovement(one.whole())
 			}
 		}
 	}

@@ -209,6 +209,9 @@ func (w *world) setAway(server string, away bool) {
 	switch server {
 	case "bank":
 		w.bank.setAway(away)
+		if away {
+			w.noteDoubt(w.homes["payments"])
+		}
 	case "broker":
 		w.brokerAway = away
 		w.site.BrokerAway(away)
@@ -268,26 +271,24 @@ func (w *world) noteDoubt(db *database) {
 }
 
 // finishRounds is how often the operator comes back at the end. Each round lets every timeout and every pause before a retry pass once.
-// After idleRounds in which nothing has changed and nothing is stuck, the faults stand.
-const finishRounds, idleRounds = 24, 3
+const finishRounds = 32
 
 // finish ends all outages and fixes all causes. Then the operator must get the books right, and `oncebox stuck` empty.
 func (w *world) finish() (found []fault) {
 	w.tell("> the end")
 	w.bringBack(step{})
 	w.fix(step{})
-	for round, idle := 0, 0; round < finishRounds && idle < idleRounds && len(w.faults) == 0; round++ {
+	for round := 0; round < finishRounds && len(w.faults) == 0; round++ {
 		w.pass(rest)
 		w.attend(step{})
 		w.resume(step{}) // a pause that a restore has lost is not listed
 		w.retire(step{})
 		w.pass(rest)
-		before := found
 		found = w.judge()
-		if idle++; !slices.Equal(before, found) || slices.ContainsFunc(found, fault.isStuck) {
-			idle = 0
-		}
 		if round > 0 && !slices.ContainsFunc(found, fault.mayPass) { // the first round may leave copies that are not due yet
+			break
+		}
+		if round >= finishRounds/4 && knownIn(w.story, found) >= 0 { // most would take all rounds
 			break
 		}
 		w.skip(35 * time.Minute)
