@@ -238,6 +238,7 @@ func TestSink_DropsTheCopiesThatJetStreamDrops(t *testing.T) {
 	}{
 		"within the window":              {after: time.Minute, stored: 1},
 		"after the window":               {after: time.Hour, stored: 2},
+		"soon after the window":          {after: 3 * time.Minute, stored: 2},
 		"left unsaved by a former owner": {after: time.Hour, savedAgo: time.Hour, stored: 1},
 		"left unsaved, and deleted":      {after: keeps, savedAgo: keeps, stored: 2},
 		"from another outbox":            {origin: "bank", stored: 2},

@@ -22,6 +22,8 @@ const (
 
 	clockSkew = 5 * time.Minute
 	leftovers = time.Minute
+	// trusted is for how long it leaves copies to the duplicate window, and does not search.
+	trusted = 45 * time.Second
 )
 
 // sink drops the copies that outbox/sink/jetstream drops: those within the duplicate window, and those of messages that a bucket's
@@ -47,7 +49,7 @@ func (s *sink) Resume(_ context.Context, from outbox.Takeover) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
-	s.takeovers[bucketName(from.Origin, from.Bucket)] = &takeover{now, now.Add(from.Quiet - from.SavedAgo - clockSkew), make(map[string]time.Time)}
+	s.takeovers[bucketName(from.Origin, from.Bucket)] = &takeover{now, now.Add(from.Quiet - from.SavedAgo), make(map[string]time.Time)}
 	return nil
 }
 
@@ -59,7 +61,7 @@ func (s *sink) Publish(_ context.Context, page outbox.Page) []error {
 	defer s.mu.Unlock()
 	bucket := bucketName(page.Origin, page.Bucket)
 	last := s.takeovers[bucket]
-	searches := last != nil && (page.Inherited || time.Since(last.at) <= leftovers)
+	searches := last != nil && (page.Inherited || time.Since(last.at) <= leftovers) && time.Since(last.since) >= trusted
 	results := make([]error, len(page.Messages))
 	failed := false
 	for i, one := range page.Messages {
@@ -72,7 +74,7 @@ func (s *sink) Publish(_ context.Context, page outbox.Page) []error {
 		}
 		identity := page.Origin + "\n" + one.Headers[store.HeaderRedriven] + one.Headers[headers.Redrive] + "\n" + one.ID
 		err := s.client.Publish(one.Topic, messageOf(one, bucket), identity, func(stored time.Time) bool {
-			return last != nil && !stored.Before(last.since) && !stored.After(last.searched[one.Topic])
+			return last != nil && !stored.Before(last.since.Add(-clockSkew)) && !stored.After(last.searched[one.Topic])
 		})
 		if err != nil {
 			results[i], failed = fmt.Errorf("%w: %w", outbox.ErrOutage, err), true

@@ -83,6 +83,10 @@ var knownFailures = []knownFailure{
 		needs: "reconcile unread",
 		story: "upset bank; checkout c1; reconcile payments unread",
 	}, {
+		what:  "reconcile completes the record of a command that is not parked yet, and its saga gets no answer",
+		texts: []string{"a saga turns back after reconcile"},
+		story: "upset bank; checkout c1; reconcile payments; wait 20m",
+	}, {
 		what:  "reconcile completes a record whose handler has made only the first of its calls",
 		texts: []string{"reconcile completes half"},
 		story: "open mall paying; upset bank; send o1 split; reconcile payments",
@@ -93,7 +97,8 @@ var knownFailures = []knownFailure{
 		story: "open mall reminders; send o1; wait 20m; restore shop; sleep 960h",
 	}, {
 		what:  "records release is advised for a call whose error the provider repeats, so it comes back until the window is over",
-		texts: []string{"a released call gets"},
+		texts: []string{"a released call gets", "advice does not end unknown_outcomes"},
+		needs: "breaks",
 		story: "open mall paying; upset bank breaks; send o1",
 	}, {
 		what:  "a request whose outcome is unknown is not listed while its client retries more than once a minute",

@@ -342,7 +342,7 @@ func (o operator) decideSaga(one store.Saga) {
 	for _, record := range unknown {
 		o.decideRecord(record.ClaimID)
 	}
-	if len(unknown) > 0 || !o.isAllUp() || o.ledger.hasPause() || !o.ledger.isFixed(of.Name) || o.hasCommandLetter(of) || o.hasOpenCommand() {
+	if len(unknown) > 0 || !o.isAllUp() || o.ledger.hasPause() || !o.ledger.isFixed(of.Name) || o.hasOpenCommand(of) {
 		return
 	}
 	choices, err := saga.NewOperator(o.store.Sagas).Choices(context.Background(), one.ID)
@@ -373,22 +373,19 @@ func (o operator) decideSaga(one store.Saga) {
 	}
 }
 
-// hasOpenCommand reports whether a receiver has not read a command, retries one, or does not know the outcome of one.
-func (w *world) hasOpenCommand() bool {
-	if !w.site.IsRead("till", topicTill) || !w.site.IsRead("stock", topicDepot) {
-		return true
-	}
+// hasOpenCommand reports whether a receiver has not read a command, retries one, does not know the outcome of one, or has a
+// letter of this purchase.
+func (w *world) hasOpenCommand(of *intent) bool {
 	ctx := context.Background()
-	unknown, _ := w.site.Store(w.homes["payments"].number).Resolver.Unresolved(ctx, "till", 0, 0, 1) // it may never have run
-	deferred, err := triage.DeferralsOf(ctx, w.site.Store(w.homes["depot"].number))
-	check(err)
-	return len(unknown) > 0 || slices.ContainsFunc(deferred, func(of store.Deferrals) bool { return of.Consumer == "stock" && of.Messages > 0 })
-}
-
-func (w *world) hasCommandLetter(of *intent) bool {
-	return slices.ContainsFunc([]reader{{name: "stock", service: "depot"}, {name: "till", service: "payments"}}, func(r reader) bool {
-		letters := w.operatorAt(w.homes[r.service], nil).letters(repair.ListLetters{Selection: triage.Selection{Consumer: r.name}})
-		return slices.ContainsFunc(letters, func(l letter) bool { return l.intent == of })
+	return slices.ContainsFunc([]reader{{"stock", topicDepot, "depot"}, {"till", topicTill, "payments"}}, func(r reader) bool {
+		o := w.operatorAt(w.homes[r.service], nil)
+		unknown, _ := o.store.Resolver.Unresolved(ctx, r.name, 0, 0, 1) // it may have no records
+		deferred, err := triage.DeferralsOf(ctx, o.store)
+		check(err)
+		letters := o.letters(repair.ListLetters{Selection: triage.Selection{Consumer: r.name}})
+		return !w.site.IsRead(r.name, r.topic) || len(unknown) > 0 ||
+			slices.ContainsFunc(deferred, func(one store.Deferrals) bool { return one.Consumer == r.name && one.Messages > 0 }) ||
+			slices.ContainsFunc(letters, func(l letter) bool { return l.intent == of })
 	})
 }
 

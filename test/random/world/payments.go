@@ -136,11 +136,13 @@ func (o operator) reconcile(action repair.Reconcile) compare.Result {
 			continue
 		}
 		for i, one := range statement {
-			switch {
-			case !slices.Contains(found.Objects, objectOf(i)):
-			case o.isHalfPaid(one.whole()):
-				o.ledger.intent(one.id).risk = "reconcile completes half a payment"
-			case !o.how.Has("unread"):
+			if !slices.Contains(found.Objects, objectOf(i)) {
+				continue
+			}
+			of := o.ledger.intent(one.id)
+			if of.hindrance = "reconcile"; o.isHalfPaid(one.whole()) {
+				of.risk = "reconcile completes half a payment"
+			} else if !o.how.Has("unread") {
 				o.bookMovement(one.whole())
 			}
 		}

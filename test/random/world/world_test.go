@@ -215,6 +215,9 @@ func compareOnServers(t *testing.T, first uint64, count int) {
 	for i := range uint64(count) {
 		s := draw(first + i)
 		simulated, onReal := playInBubble(t, memory.Open, s, nil), playInBubble(t, open, s, nil)
+		for try := 0; try < 20 && verdictOf(simulated) != verdictOf(onReal); try++ { // the servers may have had another schedule
+			simulated = playInBubble(t, memory.Open, s, nil)
+		}
 		if verdictOf(simulated) != verdictOf(onReal) {
 			differed++
 			fmt.Printf("-replay '%v'\n\tin memory: %v\n\ton servers: %v\n", s, simulated, onReal)

@@ -37,7 +37,7 @@ type Site interface {
 	IsRead(group, topic string) bool
 	// Rewind makes a group that nobody reads go on at a time. The zero time deletes the group. An unknown group stays unknown.
 	Rewind(group, topic string, to time.Time)
-	// PrepareLanes does what the broker's page asks for before a group is read with Concurrency.
+	// PrepareLanes does what the broker's page asks for before a group is read with Concurrency or HoldKey.
 	PrepareLanes(group, topic string)
 
 	// DatabaseAway and BrokerAway begin or end an outage. It ends open transactions, and loses nothing that was stored.
