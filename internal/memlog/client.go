@@ -66,14 +66,13 @@ func (c *Client) request(name string, serve func(*topic) error) error {
 // duplicateWindow is JetStream's default.
 const duplicateWindow = 2 * time.Minute
 
-// Publish stores a message, unless the topic keeps a copy with the same identity that is at most two minutes old, or for whose
-// time isDoubted reports true. isDoubted must not use the log.
-func (c *Client) Publish(name string, message Message, identity string, isDoubted func(stored time.Time) bool) error {
+// Publish stores a message, unless the topic keeps a copy with the same identity that is at most two minutes old, or for
+// which isDoubted reports true. isDoubted must neither change the copy nor use the log.
+func (c *Client) Publish(name string, message Message, identity string, isDoubted func(first Message) bool) error {
 	return c.request(name, func(t *topic) error {
 		offset, ok := t.copies[identity]
 		if ok && offset >= t.deleted {
-			stored := t.messages[offset].At
-			if time.Since(stored) <= duplicateWindow || isDoubted(stored) {
+			if first := t.messages[offset]; time.Since(first.At) <= duplicateWindow || isDoubted(first) {
 				return nil
 			}
 		}

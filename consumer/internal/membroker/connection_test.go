@@ -234,12 +234,13 @@ func TestSink_DropsTheCopiesThatJetStreamDrops(t *testing.T) {
 	for fact, c := range map[string]struct {
 		after, savedAgo time.Duration
 		origin, redrive string
-		stored          int
+		bucket, stored  int
 	}{
 		"within the window":              {after: time.Minute, stored: 1},
 		"after the window":               {after: time.Hour, stored: 2},
 		"soon after the window":          {after: 3 * time.Minute, stored: 2},
 		"left unsaved by a former owner": {after: time.Hour, savedAgo: time.Hour, stored: 1},
+		"left unsaved in another bucket": {after: time.Hour, savedAgo: time.Hour, bucket: 1, stored: 2},
 		"left unsaved, and deleted":      {after: keeps, savedAgo: keeps, stored: 2},
 		"from another outbox":            {origin: "bank", stored: 2},
 		"redriven":                       {redrive: "1", stored: 2},
@@ -247,21 +248,21 @@ func TestSink_DropsTheCopiesThatJetStreamDrops(t *testing.T) {
 		t.Run(fact, func(t *testing.T) {
 			t.Parallel()
 			simulate(t, 0, func(t *testing.T, b bed) {
-				publish := func(p *process, origin, redrive string) error {
+				publish := func(p *process, origin, redrive string, bucket int) error {
 					sink, err := p.connection.Sink(t.Context())
 					require.NoError(t, err)
 					resumer, ok := sink.(outbox.Resumer)
 					require.True(t, ok)
-					require.NoError(t, resumer.Resume(t.Context(), outbox.Takeover{Origin: origin, SavedAgo: c.savedAgo}))
+					require.NoError(t, resumer.Resume(t.Context(), outbox.Takeover{Origin: origin, Bucket: bucket, SavedAgo: c.savedAgo}))
 					event := store.Message{ID: "1", Topic: topic, Key: "a", Headers: map[string]string{headers.Redrive: redrive}}
-					return sink.Publish(t.Context(), outbox.Page{Origin: origin, Messages: []store.Outgoing{{Message: event}}})[0]
+					return sink.Publish(t.Context(), outbox.Page{Origin: origin, Bucket: bucket, Messages: []store.Outgoing{{Message: event}}})[0]
 				}
 				first := b.connect()
-				require.NoError(t, publish(first, "shop", ""))
+				require.NoError(t, publish(first, "shop", "", 0))
 				first.Cut()
-				require.ErrorIs(t, publish(first, "depot", ""), outbox.ErrOutage)
+				require.ErrorIs(t, publish(first, "depot", "", 0), outbox.ErrOutage)
 				time.Sleep(c.after)
-				require.NoError(t, publish(b.connect(), cmp.Or(c.origin, "shop"), c.redrive))
+				require.NoError(t, publish(b.connect(), cmp.Or(c.origin, "shop"), c.redrive, c.bucket))
 				require.Len(t, b.Stored(topic), c.stored)
 				require.Equal(t, "a", headers.OrderingKey(b.Stored(topic)[0].Metadata))
 			})

@@ -73,8 +73,8 @@ func (s *sink) Publish(_ context.Context, page outbox.Page) []error {
 			last.searched[one.Topic] = time.Now()
 		}
 		identity := page.Origin + "\n" + one.Headers[store.HeaderRedriven] + one.Headers[headers.Redrive] + "\n" + one.ID
-		err := s.client.Publish(one.Topic, messageOf(one, bucket), identity, func(stored time.Time) bool {
-			return last != nil && !stored.Before(last.since.Add(-clockSkew)) && !stored.After(last.searched[one.Topic])
+		err := s.client.Publish(one.Topic, messageOf(one, bucket), identity, func(first memlog.Message) bool {
+			return last != nil && first.Metadata[headerOutbox] == bucket && !first.At.Before(last.since.Add(-clockSkew)) && !first.At.After(last.searched[one.Topic])
 		})
 		if err != nil {
 			results[i], failed = fmt.Errorf("%w: %w", outbox.ErrOutage, err), true

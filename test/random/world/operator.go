@@ -255,6 +255,8 @@ func (o operator) decideByRunbook(l letter) {
 	case l.Prospect == store.WindowOver:
 		o.do(repair.Redrive{Letters: l.only()})
 	case l.Prospect != store.PartlyDone:
+	case o.isTakenBack(due.id):
+		o.do(repair.Drop{Letters: l.only()})
 	case o.isHalfPaid(due) && !o.finishByHand(due):
 	case o.hasEffect(l.effect, l.intent):
 		o.bookByHand(l.effect, l.intent)

@@ -38,6 +38,10 @@ func (o operator) decideRecord(claim dedup.ClaimID) {
 		}
 		wanted = movement{kind: movementOf(l.effect), id: l.intent.Name}
 	}
+	if wanted.kind == "charge" && o.isTakenBack(wanted.id) { // the runbook forbids to release it
+		o.choose(choices, func(premise repair.Premise) bool { return premise == repair.IfGivenUp })
+		return
+	}
 	if wanted.kind == "refund" && o.isHalfPaid(movement{kind: "charge", id: wanted.id}) { // its reason asks to undo by hand what there is
 		o.undoByHand("charge", o.ledger.intent(wanted.id))
 		o.choose(choices, func(premise repair.Premise) bool { return premise == repair.IfBookedByHand })
@@ -95,9 +99,14 @@ func (w *world) isHalfPaid(m movement) bool {
 	return w.bank.has(feeOf+m.kind, m.id) && !w.bank.has(m.kind, m.id)
 }
 
+// isTakenBack reports whether the fee of a charge that was never made has been refunded.
+func (w *world) isTakenBack(id string) bool {
+	return w.bank.has(feeOf+"refund", id) && !w.bank.has("charge", id)
+}
+
 // finishByHand makes the second call of a split charge or refund, and reports whether that was possible.
 func (w *world) finishByHand(m movement) bool {
-	if w.bank.isAway() || !w.ledger.isFixed(m.id) {
+	if w.bank.isAway() || !w.ledger.isFixed(m.id) || w.isTakenBack(m.id) {
 		return false
 	}
 	w.bank.moveByHand(m.kind, m.id)
