@@ -41,7 +41,7 @@ var knownFailures = []knownFailure{
 	}, {
 		what:  "a copy that can't be read keeps no claim alive, so its redrive repeats the effect",
 		texts: []string{"a line of billing is booked twice", "a line of mailer is booked twice"},
-		needs: "resend|reuse unreadable 120h|240h|960h",
+		needs: "resend|reuse|restore|replay unreadable|credit 120h|240h|960h",
 		story: "open mall forever; send o1; sleep 120h; resend o1 unreadable; sleep 120h",
 	},
 

@@ -365,6 +365,7 @@ func (o operator) decideSaga(one store.Saga) {
 		premise = repair.IfGivenUp
 	case isCommand && !one.Undoing && strings.HasSuffix(one.Reason, "if it never came, turn back"):
 		premise = repair.IfGivenUp
+	case !isCommand && one.Awaiting && strings.Contains(one.Reason, "may have been compensated") && o.stands("reserve", of):
 	case !isCommand && one.Awaiting && len(of.paid) < of.payments():
 		premise = repair.IfGivenUp
 	case !isCommand && one.Awaiting:

@@ -56,7 +56,11 @@ func (o operator) decideRecord(claim dedup.ClaimID) {
 	}
 	isMade := o.bank.has(wanted.kind, wanted.id)
 	if !isMade && slices.ContainsFunc(record.Calls, func(call store.MadeCall) bool { return o.bank.repeatsError(call.Key) }) {
-		o.ledger.intent(wanted.id).risk = "a released call gets the provider's error again"
+		for _, one := range o.ledger.intents {
+			if one.Name == wanted.id || one.Verb == "checkout" && record.Consumer.Name == "till" { // the operator waits for that receiver
+				one.risk = "a released call gets the provider's error again"
+			}
+		}
 	}
 	o.choose(choices, func(premise repair.Premise) bool {
 		if premise == repair.IfBookedByHand && isMade {

@@ -25,6 +25,17 @@ func (w *world) backUp(db *database) {
 	}
 }
 
+// replay has a consumer read all that its topic holds once more. The manual forbids that across a change of keys; see [stableKey].
+func (w *world) replay(s step) {
+	r, ok := w.reader(s.Name)
+	if !ok || !w.isUp(w.homes[r.service]) || w.program.rekeyed {
+		return
+	}
+	w.halt(w.homes[r.service])
+	w.site.Rewind(r.name, r.topic, time.Time{})
+	w.supervise()
+}
+
 // rewindBy is the manual's "few minutes before the backup".
 const rewindBy = 3 * time.Minute
 

@@ -96,6 +96,7 @@ var verbs = []verb{
 	{"erase", 2, (*world).erase, "earlier o", []string{"60 drop"}},
 	{"resume", 2, (*world).resume, "all", nil},
 	{"reconcile", 2, (*world).reconcileDaily, "payments", []string{"40 unread"}},
+	{"replay", 3, (*world).replay, "billing billing billing-2 mailer paying pricing noting", nil},
 	{"backup", 5, (*world).backup, "shop " + services, nil},
 	{"restore", 4, (*world).restore, "shop " + services, []string{"40 oldest", "30 late", "30 answers-last"}},
 }
