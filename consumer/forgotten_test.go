@@ -77,13 +77,20 @@ func TestForgotten_EffectOutsideIsParkedUnlessSomebodyCanBeAsked(t *testing.T) {
 	ask := consumer.Reconcile(consumer.ReconcilerFunc(func(context.Context, consumer.Pending) (consumer.Finding, error) {
 		return consumer.TookEffect(store.Answer{}, "found ch_1"), nil
 	}))
+	booking := consumer.ReconcilerFunc(func(ctx context.Context, _ consumer.Pending) (consumer.Finding, error) {
+		return consumer.TookEffect(store.Answer{}, "found ch_1"), consumer.Settle(ctx, func(context.Context) error {
+			t.Error("the payment is booked a second time")
+			return nil
+		})
+	})
 	for name, c := range map[string]struct {
 		recovery consumer.Recovery
 		status   dedup.Status
 	}{
-		"manual":         {consumer.Manual(), dedup.Failed},
-		"safe to repeat": {consumer.SafeToRepeat(24 * time.Hour), dedup.Failed},
-		"reconcile":      {ask, dedup.Completed},
+		"reconcile and book": {consumer.Reconcile(booking), dedup.Failed},
+		"manual":             {consumer.Manual(), dedup.Failed},
+		"safe to repeat":     {consumer.SafeToRepeat(24 * time.Hour), dedup.Failed},
+		"reconcile":          {ask, dedup.Completed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -97,6 +104,11 @@ func TestForgotten_EffectOutsideIsParkedUnlessSomebodyCanBeAsked(t *testing.T) {
 			if c.status == dedup.Failed {
 				require.Equal(t, dedup.ClassIndeterminate, b.record("1").Record.Failure)
 				b.dead(dedup.ClassIndeterminate)
+				background, err := consumer.NewReconciliation(b.Leased, consumer.ReconciliationConfig{Ask: booking, Grace: time.Nanosecond})
+				require.NoError(t, err)
+				resolved, err := background.Once(t.Context())
+				require.NoError(t, err)
+				require.Zero(t, resolved)
 			}
 		})
 	}

@@ -145,7 +145,7 @@ func (l *Leased) remember(ctx context.Context, e *leasedDelivery, o *owned, fail
 		released := l.release(ctx, o, store.Release{Repeatable: true, Reason: "could not tell whether it is new"})
 		return l.unavailable(ctx, e, l.classOf(failed), errors.Join(failed, released))
 	case l.config.Recovery.Path == dedup.Reconcile:
-		return l.reconcile(ctx, e, o, event, false)
+		return l.reconcile(ctx, e, o, event, false, true)
 	case e.restored != "":
 		return l.park(ctx, e, o)
 	}

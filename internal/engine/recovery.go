@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -60,7 +61,7 @@ func (l *Leased) follow(ctx context.Context, e *leasedDelivery, o *owned) Outcom
 		}
 	case dedup.Reconcile:
 		if left >= 0 { // below zero, the last reconciler call crashed or panicked
-			return l.reconcile(ctx, e, o, event, left == 0)
+			return l.reconcile(ctx, e, o, event, left == 0, forgotten)
 		}
 	case dedup.Abandon:
 		return l.abandon(ctx, e, o, event)
@@ -108,8 +109,8 @@ func (l *Leased) abandon(ctx context.Context, e *leasedDelivery, o *owned, event
 }
 
 // reconcile calls the reconciler and applies its finding. If last is set and the outcome stays unknown, the
-// message is dead-lettered.
-func (l *Leased) reconcile(ctx context.Context, e *leasedDelivery, o *owned, event Event, last bool) Outcome {
+// message is dead-lettered. forgotten is the result of mayHaveRun.
+func (l *Leased) reconcile(ctx context.Context, e *leasedDelivery, o *owned, event Event, last, forgotten bool) Outcome {
 	found, write, err := l.askReconciler(ctx, e, o)
 	if err != nil {
 		event.Class = l.unlessSelfCancelled(ctx, e.delivery, l.classOf(err))
@@ -150,6 +151,13 @@ func (l *Leased) reconcile(ctx context.Context, e *leasedDelivery, o *owned, eve
 				"next", "book this effect by hand; then Configure Reading: oncebox.Strict, or let the reconciler call consumer.Settle")
 		}
 	}
+	swept := forgotten && (e.restored == "" || strings.HasSuffix(e.restored, parked.Swept))
+	if write != nil && swept && !l.hasCalled(ctx, o) { // the run whose record was swept has probably booked it
+		if e.answer, e.finding = (store.Answer{}), (Finding{}); e.restored != "" {
+			return l.park(ctx, e, o)
+		}
+		return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, ErrExpired, nil)
+	}
 	if answers {
 		write = inTurn(write, func(ctx context.Context) error {
 			return l.service.Reconciled(ctx, e.message.Envelope, found.answer.Body, nil)
@@ -157,6 +165,12 @@ func (l *Leased) reconcile(ctx context.Context, e *leasedDelivery, o *owned, eve
 	}
 	e.verdict = dedup.Replay
 	return l.settleSuccess(ctx, e, o, found.why, write)
+}
+
+// hasCalled reports whether a record is known to have a call of its own that may have had an effect.
+func (l *Leased) hasCalled(ctx context.Context, o *owned) bool {
+	made, err := l.callsToEnd(ctx, o)
+	return err == nil && mayHaveEffect(made, o.lease.Generation)
 }
 
 // askReconciler calls the reconciler under the lease, and returns its finding and its writes.
@@ -326,6 +340,10 @@ func (l *Leased) Resolve(ctx context.Context, one store.Unresolved, ask Reconcil
 	}
 	if err != nil || parked.IsRestored(one.Reason) && found.verb != store.ResolveCompleted { // see distrustsFinding
 		return false, err
+	}
+	swept := one.Reason == ErrExpired.Error() || strings.HasSuffix(one.Reason, parked.Swept)
+	if write != nil && swept && found.verb == store.ResolveCompleted && !mayHaveEffect(one.Calls, one.Record.Generation) { // see reconcile
+		return false, nil
 	}
 	err = l.roles.Resolver.Resolve(ctx, store.Resolution{
 		ClaimID: one.ClaimID, Seen: one.Record.LockVersion, Generation: one.Record.Generation,

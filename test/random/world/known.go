@@ -153,6 +153,8 @@ var knownFailures = []knownFailure{
 
 // mendedStories have each shown a fault once. A test plays them in memory and on real servers.
 var mendedStories = []string{
+	"open mall paying reconciler forever; send o1; sleep 960h; backup shop; restore shop oldest",
+	"open mall paying reconciler forever; send o1; sleep 960h; replay paying",
 	"send o1; backup shop; rebuild billing; add mailer; replace billing; restore shop",
 	"deploy shop no-defer; send o1 credit; rebuild billing; sleep 240h; add mailer",
 	"kill payments 14; rekey billing; sleep 240h; rebuild billing",
