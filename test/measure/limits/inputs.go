@@ -113,6 +113,7 @@ func requestInputs() []input {
 	}
 	return []input{
 		{row: "JSON that is compared by value", name: "order lines", usual: 1000, of: post("guard", orderLines)},
+		{row: "fields of a form", name: "unsorted", usual: 1000, of: postForm},
 		{row: "body of a request", name: "bytes that are no JSON", usual: 100_000, of: post("guard", func(size int) string { return strings.Repeat("x", size) })},
 		{row: "stored answer", name: "bytes", usual: 100_000, of: func(size int) work {
 			answer := make([]byte, size)

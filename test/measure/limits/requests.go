@@ -129,6 +129,25 @@ func accepted(door, body string) work {
 	}
 }
 
+// postForm sends a form that the guard must sort.
+func postForm(fields int) work {
+	body := strings.ReplaceAll(joined(fields, "f#=x"), ",", "&")
+	return func(ctx context.Context) error {
+		door, err := open(guardDoor)
+		if err != nil {
+			return err
+		}
+		asForm := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+			door.ServeHTTP(w, r)
+		})
+		if status := serve(ctx, asForm, body); status != http.StatusOK {
+			return fmt.Errorf("status %d", status)
+		}
+		return nil
+	}
+}
+
 // shapes make the bodies of up to 1 MiB that cost most.
 func shapes(door string) map[string]func() string {
 	of, known := senders()[door]

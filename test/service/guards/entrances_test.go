@@ -87,7 +87,7 @@ var entrances = []*entrance{
 	}},
 	{name: "leased endpoints", covers: "Guard", broker: tables, add: guarding, send: requesting, alone: true, except: map[guard]string{
 		brake: noBacklog, contract: clientsKeys, redrive: "TestEndpoint_ParksARefusalThatRepeatsALeasedRun",
-		restores: "TestRestores_LeaveEachOrderPaidOnce",
+		restores: "TestSurroundings_ARestoreChargesNothingTwice",
 	}},
 	{name: "webhooks", covers: "Webhook", broker: tables, add: hooking, send: requesting, except: map[guard]string{
 		brake: noBacklog, contract: clientsKeys, outages: "TestIngest_StoreThatIsDownMakesTheSenderTryAgain",
