@@ -69,16 +69,61 @@ func TestMiddleware_AFormThatWasStoredUnsortedIsKnownAgain(t *testing.T) {
 	}
 }
 
-// Releases a31056e4 to d158059e compare the last 16 bytes of such a fingerprint with the start of their own digest.
+// setupEndpoint is setup for a transactional endpoint.
+func setupEndpoint(t *testing.T) *bed {
+	t.Helper()
+	b := setup(t, nil)
+	var err error
+	b.Guard, err = httpguard.NewTransactional(b.store.Store, httpguard.Config{Name: "charges", Scope: userOf})
+	require.NoError(t, err)
+	return b
+}
+
+// A leased guard stores the digest of all releases. Those with endpoints compare its start with the last 16 bytes of an endpoint's.
 func TestMiddleware_AnUnsortedFormIsStoredSoThatEarlierReleasesKnowItsRetry(t *testing.T) {
 	t.Parallel()
-	b := setup(t, nil)
-	b.send(order(key, plainForm("b=2&a=1")), b.charge)
-	records, err := b.store.ListRecords(t.Context(), store.RecordQuery{Consumer: "charges", Which: store.ChooseCompleted}, 1)
-	require.NoError(t, err)
-	held, err := b.store.Find(t.Context(), records[0].ClaimID, "ada")
-	require.NoError(t, err)
-	require.Equal(t, "01ff7479706564"+"8cf865a13c78aa84c925"+"b8f94b5d28a98ee3e4fa90e1dc7f2a0b", hex.EncodeToString(held.Record.Fingerprint.Bytes()))
+	for stored, b := range map[string]*bed{
+		"01b8f94b5d28a98ee3e4fa90e1dc7f2a0b79e6d67f86a58cfb18dadd7be049cb1f": setup(t, nil),
+		"01ff74797065648cf865a13c78aa84c925b8f94b5d28a98ee3e4fa90e1dc7f2a0b": setupEndpoint(t),
+	} {
+		b.send(order(key, plainForm("b=2&a=1")), b.charge)
+		records, err := b.store.ListRecords(t.Context(), store.RecordQuery{Consumer: "charges", Which: store.ChooseCompleted}, 1)
+		require.NoError(t, err)
+		held, err := b.store.Find(t.Context(), records[0].ClaimID, "ada")
+		require.NoError(t, err)
+		require.Equal(t, stored, hex.EncodeToString(held.Record.Fingerprint.Bytes()))
+	}
+}
+
+func TestEndpoint_KnowsAFormInAnyOrder(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		first, second func(*http.Request)
+		same          bool
+	}{
+		"form in another order":        {plainForm("b=2&a=x+y"), plainForm("a=x%20y&b=2"), true},
+		"form that is sorted second":   {plainForm("b=2&a=1"), plainForm("a=1&b=2"), true},
+		"form that is never sorted":    {plainForm("b=2&c=3&a=1"), plainForm("c=3&a=1&b=2"), true},
+		"form with a list that moves":  {plainForm("i%5B%5D=b&i%5B%5D=a&c=1"), plainForm("c=1&i[]=b&i[]=a"), true},
+		"form with stray marks":        {plainForm("a=5%&c=1;x&b=1"), plainForm("c=1;x&b=1&a=5%"), true},
+		"parts in another order":       {parts("b1", "c=3", "a=1", "b=2"), parts("b2", "b=2", "c=3", "a=1"), true},
+		"unsorted forms that differ":   {plainForm("b=2&a=1"), plainForm("b=3&a=1"), false},
+		"form with a list of objects":  {plainForm("i[][n]=a&i[][q]=1&i[][n]=b"), plainForm("i[][n]=a&i[][n]=b&i[][q]=1"), false},
+		"parts with a list of objects": {parts("b1", "i[][n]=a", "i[][q]=1", "i[][n]=b"), parts("b2", "i[][n]=a", "i[][n]=b", "i[][q]=1"), false},
+		"form with a bare name":        {plainForm("b&a=1"), plainForm("a=1&b="), false},
+		"parts with values swapped":    {parts("b1", "b=2", "a=1"), parts("b2", "b=1", "a=2"), false},
+		"parts with a list turned":     {parts("b1", "b=0", "a=1", "a=2"), parts("b2", "b=0", "a=2", "a=1"), false},
+		"sorted first":                 {plainForm("a=1&b=2"), plainForm("b=2&a=1"), true},
+	} {
+		b := setupEndpoint(t)
+		first := b.send(order(key, c.first), b.charge)
+		require.Equal(t, http.StatusCreated, first.Code, name)
+		if second := b.send(order(key, c.second), b.charge); c.same {
+			replayed(t, first, second)
+		} else {
+			refused(t, second, http.StatusUnprocessableEntity, "key_reused")
+		}
+	}
 }
 
 func TestMiddleware_KnowsARequestAgain(t *testing.T) {
@@ -91,36 +136,24 @@ func TestMiddleware_KnowsARequestAgain(t *testing.T) {
 		first, second func(*http.Request)
 		same          bool
 	}{
-		"header that is not its own":   {nil, func(r *http.Request) { r.Header.Set("X-Request-Id", "2") }, true},
-		"JSON, members in any order":   {nil, with("application/json; charset=utf-8", `{"currency":"EUR","amount":100.0}`), true},
-		"JSON, other value":            {nil, with("application/json", `{"amount": 101, "currency": "EUR"}`), false},
-		"JSON that is none":            {with("application/json", `{"a": 1, "a": 2}`), with("application/json", `{"a": 1, "a": 3}`), false},
-		"text, one space more":         {with("text/plain", "a b"), with("text/plain", "a  b"), false},
-		"other media type":             {with("text/plain", "1"), with("text/html", "1"), false},
-		"other method":                 {nil, func(r *http.Request) { r.Method = http.MethodPatch }, false},
-		"other path":                   {target("/a", ""), target("/b", ""), false},
-		"query in another order":       {target("/a", "x=1&y=2"), target("/a", "y=2&x=1"), true},
-		"other query":                  {target("/a", "x=1"), target("/a", "x=2"), false},
-		"query that can't be read":     {target("/a", "x=1;y"), target("/a", "x=2;y"), false},
-		"form with another separator":  {form("b1", "100"), form("b2", "100"), true},
-		"form in another order":        {plainForm("b=2&a=x+y"), plainForm("a=x%20y&b=2"), true},
-		"form that was sorted first":   {plainForm("a=1&b=2"), plainForm("b=2&a=1"), true},
-		"form that is sorted second":   {plainForm("b=2&a=1"), plainForm("a=1&b=2"), true},
-		"form that is never sorted":    {plainForm("b=2&c=3&a=1"), plainForm("c=3&a=1&b=2"), true},
-		"unsorted forms that differ":   {plainForm("b=2&a=1"), plainForm("b=3&a=1"), false},
-		"form with values swapped":     {plainForm("b=2&a=1"), plainForm("a=2&b=1"), false},
-		"form with a list turned":      {plainForm("a=1&a=2"), plainForm("a=2&a=1"), false},
-		"form with a list of objects":  {plainForm("i[][n]=a&i[][q]=1&i[][n]=b"), plainForm("i[][n]=a&i[][n]=b&i[][q]=1"), false},
-		"parts with a list of objects": {parts("b1", "i[][n]=a", "i[][q]=1", "i[][n]=b"), parts("b2", "i[][n]=a", "i[][n]=b", "i[][q]=1"), false},
-		"form with a list that moves":  {plainForm("i%5B%5D=b&i%5B%5D=a&c=1"), plainForm("c=1&i[]=b&i[]=a"), true},
-		"form with stray marks":        {plainForm("a=5%&c=1;x&b=1"), plainForm("c=1;x&b=1&a=5%"), true},
-		"form with a bare name":        {plainForm("b&a=1"), plainForm("a=1&b="), false},
-		"form that can't be read":      {plainForm("a=%&b=1"), plainForm("a=%%&b=1"), false},
-		"JSON that is called a form":   {plainForm(`{"a": "x+y"}`), plainForm(`{"a": "x y"}`), false},
-		"parts in another order":       {parts("b1", "c=3", "a=1", "b=2"), parts("b2", "b=2", "c=3", "a=1"), true},
-		"parts with values swapped":    {parts("b1", "b=2", "a=1"), parts("b2", "b=1", "a=2"), false},
-		"parts with a list turned":     {parts("b1", "b=0", "a=1", "a=2"), parts("b2", "b=0", "a=2", "a=1"), false},
-		"form with another value":      {form("b1", "100"), form("b2", "101"), false},
+		"header that is not its own":  {nil, func(r *http.Request) { r.Header.Set("X-Request-Id", "2") }, true},
+		"JSON, members in any order":  {nil, with("application/json; charset=utf-8", `{"currency":"EUR","amount":100.0}`), true},
+		"JSON, other value":           {nil, with("application/json", `{"amount": 101, "currency": "EUR"}`), false},
+		"JSON that is none":           {with("application/json", `{"a": 1, "a": 2}`), with("application/json", `{"a": 1, "a": 3}`), false},
+		"text, one space more":        {with("text/plain", "a b"), with("text/plain", "a  b"), false},
+		"other media type":            {with("text/plain", "1"), with("text/html", "1"), false},
+		"other method":                {nil, func(r *http.Request) { r.Method = http.MethodPatch }, false},
+		"other path":                  {target("/a", ""), target("/b", ""), false},
+		"query in another order":      {target("/a", "x=1&y=2"), target("/a", "y=2&x=1"), true},
+		"other query":                 {target("/a", "x=1"), target("/a", "x=2"), false},
+		"query that can't be read":    {target("/a", "x=1;y"), target("/a", "x=2;y"), false},
+		"form with another separator": {form("b1", "100"), form("b2", "100"), true},
+		"form that was sorted first":  {plainForm("a=1&b=2"), plainForm("b=2&a=1"), true},
+		"form with values swapped":    {plainForm("b=2&a=1"), plainForm("a=2&b=1"), false},
+		"form with a list turned":     {plainForm("a=1&a=2"), plainForm("a=2&a=1"), false},
+		"form that can't be read":     {plainForm("a=%&b=1"), plainForm("a=%%&b=1"), false},
+		"JSON that is called a form":  {plainForm(`{"a": "x+y"}`), plainForm(`{"a": "x y"}`), false},
+		"form with another value":     {form("b1", "100"), form("b2", "101"), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -155,8 +155,8 @@ func (g *Guard) record(into *recording, next http.Handler, r *http.Request) (sto
 // intent is a request's key and fingerprint.
 type intent struct {
 	consumer.Request
-	// former is the fingerprint that earlier releases stored for it, if that differs. They ignored Config.Fields in a
-	// body above dedup.MaxJSONBytes.
+	// former is another fingerprint by which its record may know it: that of its sorted form, or that of earlier releases.
+	// Those ignored Config.Fields in a body above dedup.MaxJSONBytes.
 	former dedup.Fingerprint
 	// large means that its body exceeds largeBody.
 	large bool
@@ -188,7 +188,11 @@ func (g *Guard) read(r *http.Request) (request intent, refused *problem) {
 		if err != nil {
 			return request, g.problemOf(err)
 		}
-		request.Fingerprint = engine.Respelled(request.Fingerprint, usual)
+		if both := engine.Respelled(request.Fingerprint, usual); g.transact != nil {
+			request.Fingerprint = both
+		} else { // releases 1bfadef and 1f313ed have leased guards, and would refuse the retry if that were stored
+			request.former = both
+		}
 	}
 	return request, nil
 }
