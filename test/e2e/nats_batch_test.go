@@ -76,14 +76,13 @@ func (o ordersStream) deliveries(t *testing.T) int {
 	return int(o.state(t).Delivered.Consumer)
 }
 
+// It does not run beside the other tests: a batch ends after a second, so their load would add transactions.
 func TestNATS_OnePoisonMessageAmongAHundredCostsItsNeighboursNothing(t *testing.T) {
-	t.Parallel()
 	b := setup(t)
 	conn := startNATS(t).connect(t)
 	stream := makeOrders(t, conn)
 	stream.publishOrders(t, numbered(101)...)
 	box := b.consumer(b.db.Pool, func(config *consumer.Config) { config.MaxAttempts, config.OuterCodePassesThrough = 3, true })
-	began := time.Now()
 	stop := serve(t, inBatches(conn), box.Middleware(func(msg *message.Message) ([]*message.Message, error) {
 		if _, err := b.write(msg); err != nil || msg.Metadata.Get("order_id") != "order-50" {
 			return nil, err
@@ -91,12 +90,11 @@ func TestNATS_OnePoisonMessageAmongAHundredCostsItsNeighboursNothing(t *testing.
 		return nil, errors.New("poison")
 	}))
 	stream.settled(t)
-	seconds := int(time.Since(began) / time.Second)
 	stop()
 	b.onceEach(append(numbered(50), numbered(101)[51:]...)...)
 	require.Equal(t, map[string]int{"exhausted": 1}, b.letters())
 	require.Equal(t, map[string]int{"transient": 3}, b.attempts(), "the others have none")
-	require.Less(t, b.transactions(), 20+2*seconds, "each second ends a batch, and makes the next ones smaller")
+	require.Less(t, b.transactions(), 20)
 	require.Equal(t, 101+2, stream.deliveries(t), "only the poison came again")
 }
 
