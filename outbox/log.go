@@ -19,6 +19,7 @@ type voice struct {
 	ring     logs.Outage // it can't be emptied
 	listener logs.Outage // other processes can't wake the relay
 	deaf     bool        // and never will
+	lost     logs.Tally  // buckets
 	keyless  logs.Tally  // messages can't be decrypted
 }
 
@@ -54,6 +55,11 @@ func (s *session) logWorking(ctx context.Context) {
 	if took, ends := s.voice.database.Worked(); ends {
 		s.config.Logger.InfoContext(ctx, "outbox: the relay can use its database again", "after", (took - lived).Round(time.Millisecond))
 	}
+}
+
+// logLost is called for each bucket that another relay has taken. A freeze costs all at once, so it logs once a minute.
+func (s *session) logLost(ctx context.Context) {
+	s.voice.lost.Log(ctx, s.config.Logger, slog.LevelWarn, "", "outbox: this relay was silent for too long, and has lost buckets; others publish them")
 }
 
 // logUnreadable logs, at most once a minute, that a parked message can't be decrypted.

@@ -187,6 +187,7 @@ func (s *session) renew(ctx, working context.Context, fresh bool) error {
 	s.share = lease.Share
 	s.doubt(request.Unparked, lease.Unparked)
 	held := make(map[int]bool, len(lease.Buckets))
+	var taken []int
 	for _, leased := range lease.Buckets {
 		bucket := leased.Cursor.Bucket
 		held[bucket] = true
@@ -200,6 +201,7 @@ func (s *session) renew(ctx, working context.Context, fresh bool) error {
 			s.buckets[bucket] = one
 			s.workers.Go(func() { s.work(working, one) })
 			s.tell(ctx, Event{Kind: EventLeased, Bucket: bucket})
+			taken = append(taken, bucket)
 		}
 		one.keepUntil(sent.Add(s.config.LeaseFor))
 	}
@@ -208,6 +210,9 @@ func (s *session) renew(ctx, working context.Context, fresh bool) error {
 			s.tell(ctx, Event{Kind: EventFenced, Bucket: bucket, Err: store.ErrLeaseLost})
 			one.stop(store.ErrLeaseLost)
 		}
+	}
+	if len(taken) > 0 && !fresh && s.call == nil {
+		s.config.Logger.InfoContext(ctx, "outbox: buckets are taken over", "buckets", taken)
 	}
 	s.giveBack(len(held) - lease.Share)
 	return nil
@@ -249,6 +254,7 @@ func (s *session) work(ctx context.Context, one *worker) {
 	s.turn.Unlock()
 	switch {
 	case errors.Is(err, store.ErrLeaseLost):
+		s.logLost(ctx)
 		s.tell(ctx, Event{Kind: EventFenced, Bucket: bucket, Err: err})
 	case err == nil:
 		s.tell(ctx, Event{Kind: EventReleased, Bucket: bucket})
