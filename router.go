@@ -19,6 +19,7 @@ import (
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/payload"
+	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -46,7 +47,11 @@ func (r *run) newRouter() (err error) {
 		protector, err := one.protector(r.db)
 		var chain []message.HandlerMiddleware
 		if err == nil {
-			engine.CoreOf(protector).JoinService(one.forEngine(true))
+			service := one.forEngine(true)
+			service.WasDropped = func(ctx context.Context, left rebuild.Unfinished) (bool, error) {
+				return r.contracts.WasDropped(ctx, one.contract, left)
+			}
+			engine.CoreOf(protector).JoinService(service)
 			chain, err = consumer.Chain(protector, consumer.ChainConfig{})
 		}
 		if err == nil { // the chain begins with the consumer, and its end notices middleware that retries or hides an error
@@ -111,6 +116,7 @@ func (s subscription) Subscribe(ctx context.Context, topic string) (<-chan *mess
 	told.Watch, told.InService, told.SameGroup = engine.CoreOf(s.by).WatchLanes, true, set.sameGroup
 	told.Strict = s.of.contract.Rules() == contract.Strict
 	told.Gate, told.Position = s.of.contract.Gate, s.of.contract.Position
+	told.AtGap = func(ctx context.Context) bool { return s.in.contracts.LookAtGap(ctx, s.of.contract) }
 	ctx = feedback.WithSubscription(ctx, told)
 	if s.of.dispatcher != nil {
 		ctx = context.WithValue(ctx, payload.Typed{}, true)
@@ -172,7 +178,7 @@ func (f failures) Error(_ string, err error, fields watermill.LogFields) {
 		return
 	}
 	cause := triage.Pattern(err.Error())
-	f.tally.Log(context.Background(), f.to, slog.LevelWarn, name+" "+cause, "message has failed, and is redelivered", "consumer", name, "cause", cause)
+	f.tally.Log(context.Background(), f.to, slog.LevelWarn, name+" "+cause, "message has failed, and is retried", "consumer", name, "cause", cause)
 }
 
 // lockOrder has strict consumers on database/sql lock the keys of what they publish with an order tag. That driver writes a message at

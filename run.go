@@ -122,10 +122,10 @@ func (r *run) work(ctx context.Context, stopReading func()) error {
 		handled = r.runRouter(ctx)
 		parts.Go(func() error { r.contracts.Renew(ctx); return nil })
 		parts.Go(func() error { r.contracts.Follow(ctx); return nil })
+		parts.Go(func() error { r.contracts.KeepPositions(ctx); return nil })
 	}
 	for _, one := range r.feeds {
 		parts.Go(func() error { return one.watch(ctx) })
-		parts.Go(func() error { one.of.contract.TellProgress(ctx, r.broker); return nil })
 	}
 	if len(r.sagas) > 0 {
 		r.warnOfNoAnswers(ctx)

@@ -69,7 +69,7 @@ func (v *visit) subscriber(l look, name string, signed *contract.Contract) subsc
 	} else if one.Refusal = lifecycle.MayPause(signed, l.Now); one.Refusal == nil {
 		one.Offers = []offer{v.offer(offer{
 			Action: Pause, Label: "Pause " + name, Commands: []string{v.order(repair.PauseConsumer{Consumer: name})},
-			Then:   afterPause + " If you pause it now, " + triage.PauseOf(name, signed, l.Overview, l.Now).Outlook(l.Now) + ".",
+			Then:   afterPause + " If you pause it now, " + triage.Facts{Whole: l.Overview, Standings: l.standings}.PauseOf(name, signed, l.Now).Outlook(l.Now) + ".",
 			Fields: map[string]string{"consumer": name},
 		})}
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/standing"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -22,6 +23,7 @@ type look struct {
 	pauses    triage.Pauses
 	reports   []store.Reported
 	counts    map[triage.Kind]int64
+	standings standing.Facts
 	// mark is a digest of what needs attention. It does not include ages.
 	mark string
 }
@@ -52,7 +54,7 @@ func (c *Console) look(ctx context.Context) (look, error) {
 			return l, err
 		}
 		needs := facts.Needs()
-		l.pauses, l.counts = facts.Pauses, make(map[triage.Kind]int64)
+		l.pauses, l.standings, l.counts = facts.Pauses, facts.Standings, make(map[triage.Kind]int64)
 		for _, one := range needs {
 			l.counts[one.Kind] += one.Count
 			l.mark = digest(l.mark, string(one.Kind), one.Whose, fmt.Sprint(one.Count))

@@ -24,6 +24,8 @@ const seePaused = "See the paused consumers"
 var headings = map[triage.Kind]heading{
 	triage.UnknownOutcomes: {"unknown outcome", "unknown", "Find out what happened"},
 	triage.LateEffects:     {"late effect", "letters", "See the answers that show them"},
+	triage.LostMessages:    {Title: "The broker has deleted unread messages"},
+	triage.BacklogDrops:    {Title: "A backlog may outlast the broker's retention"},
 	triage.GoneBack:        {Title: "The database seems to have gone back"},
 	triage.OpenRestore:     {Title: "A restore is under way"},
 	triage.PauseIgnored:    {Title: "A process ignores a pause"},

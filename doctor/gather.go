@@ -84,6 +84,9 @@ func (f *Facts) fromStore(ctx context.Context, st Store) (err error) {
 	if f.lateEffects, err = triage.LateEffectsOf(ctx, found, f.Overview); err != nil {
 		return err
 	}
+	if err = (&triage.Facts{Whole: f.Overview, Reports: f.Reports}).FindStandings(ctx, found); err != nil { // for each Behind
+		return err
+	}
 	if f.pauses, err = triage.PausesOf(ctx, found, f.Overview); err != nil {
 		return err
 	}

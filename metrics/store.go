@@ -119,8 +119,8 @@ func (c *storeCollector) look() []prometheus.Metric {
 	}
 	needs := facts.Needs()
 	c.journal.Note(ctx, facts.Whole.Now, needs)
-	return slices.Concat([]prometheus.Metric{gauge(c.descs.up, 1)}, c.whole(facts.Whole), c.ofConsumers(facts.Whole, facts.Reports),
-		c.ofDeferrals(facts.Pauses.Excuse(facts.Deferrals)), c.ofReports(facts.Reports), c.ofOutbox(facts.Outbox), c.ofNeeds(facts.Whole, needs))
+	return slices.Concat([]prometheus.Metric{gauge(c.descs.up, 1)}, c.whole(facts.Whole), c.ofConsumers(facts.Whole, facts.Reports), c.ofStandings(facts),
+		c.ofDeferrals(facts.Pauses.Excuse(facts.Deferrals)), c.ofReports(facts.Reports), c.ofOutbox(facts.Outbox), c.ofNeeds(facts, needs))
 }
 
 func gauge(desc *prometheus.Desc, value float64, labels ...string) prometheus.Metric {

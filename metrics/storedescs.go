@@ -13,7 +13,7 @@ type storeDescs struct {
 	sagas, parkedSagas, sagaParkedFor, sagaDueFor           *prometheus.Desc
 	oldest, parked, dead, delayed, relays, unowned, onDisk  *prometheus.Desc
 	deferred, deferredKeys, deferredFor, overdue, unretried *prometheus.Desc
-	held, behindHeld                                        *prometheus.Desc
+	held, behindHeld, unread                                *prometheus.Desc
 	cursorAge                                               *prometheus.Desc
 }
 
@@ -39,7 +39,8 @@ func newStoreDescs() *storeDescs {
 	d.letters = desc("oncebox_dead_letters_stored", "Dead letters that need an operator, up to 10,000.", "consumer")
 	d.pending = desc("oncebox_reconciliations_pending", "Records whose outcome is unknown, up to 20,000.", "consumer")
 	d.processing = desc("oncebox_records_processing", "Records in progress, up to 10,000.", "consumer")
-	d.behind = desc("oncebox_consumer_behind_seconds", "Age of the messages that a consumer received last.", "consumer")
+	d.behind = desc("oncebox_consumer_behind_seconds", "Age of a consumer's oldest unread message or, if its broker does not tell, of those that it received last.", "consumer")
+	d.unread = desc("oncebox_consumer_unread_messages", "Messages that a consumer of a service has not acked, by its broker; missing while nobody knows.", "consumer")
 	d.reported = desc("oncebox_consumer_report_age_seconds", "Time since a consumer last reported. It reports only while messages arrive.", "consumer")
 	d.timeout = desc("oncebox_handler_timeout_seconds", "A consumer's HandlerTimeout, as last reported.", "consumer")
 

@@ -69,6 +69,20 @@ func (c *storeCollector) ofConsumers(view store.Overview, reports []store.Report
 	return found
 }
 
+// ofStandings returns what the brokers have said lately.
+func (c *storeCollector) ofStandings(facts triage.Facts) (found []prometheus.Metric) {
+	merged := make(map[string]int64)
+	for name, fact := range facts.Standings {
+		if unread := fact.UnreadAt(facts.Whole.Now); unread != nil {
+			merged[c.consumers.of(name)] += *unread
+		}
+	}
+	for name, unread := range merged {
+		found = append(found, gauge(c.descs.unread, float64(unread), name))
+	}
+	return found
+}
+
 // ofDeferrals returns the metrics of the consumers that defer. Those beyond the limit share a name.
 func (c *storeCollector) ofDeferrals(all []store.Deferrals) (found []prometheus.Metric) {
 	merged := make(map[string]store.Deferrals)
@@ -127,9 +141,12 @@ func (c *storeCollector) ofOutbox(state store.OutboxState) []prometheus.Metric {
 }
 
 // ofNeeds returns a series for each rule and what it holds for, or else one at 0 that names nothing.
-func (c *storeCollector) ofNeeds(view store.Overview, needs []triage.Need) (found []prometheus.Metric) {
+func (c *storeCollector) ofNeeds(facts triage.Facts, needs []triage.Need) (found []prometheus.Metric) {
 	consumers := make(map[string]bool)
-	for _, one := range view.Consumers {
+	for name := range facts.Standings {
+		consumers[name] = true
+	}
+	for _, one := range facts.Whole.Consumers {
 		consumers[one.Name] = true
 	}
 	counts := make(map[triage.Kind]map[string]int64)

@@ -104,6 +104,26 @@ func (*connection) Backlog(context.Context, string) horizon.Backlog {
 	return horizon.Backlog{Limit: "any TTL, expiry or length limit of the queue"}
 }
 
+// Standing counts the queue's ready messages and its consumers. AMQP shows neither those in flight nor any that were dropped; see
+// [horizon.Watched].
+func (c *connection) Standing(ctx context.Context, group, topic string, _ horizon.Mark) (horizon.Standing, error) {
+	const durable, autoDelete, exclusive, noWait = true, false, false, false
+	var queue rabbitmq.Queue
+	asked := make(chan error, 1)
+	go func() { // the client takes no context
+		asked <- c.onChannel(func(channel *rabbitmq.Channel) (err error) {
+			queue, err = channel.QueueDeclarePassive(group, durable, autoDelete, exclusive, noWait, nil)
+			return err
+		})
+	}()
+	select {
+	case err := <-asked:
+		return horizon.Standing{Unread: new(int64(queue.Messages)), Rough: true, Members: &queue.Consumers, Backlog: c.Backlog(ctx, topic)}, err
+	case <-ctx.Done():
+		return horizon.Standing{}, ctx.Err()
+	}
+}
+
 func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-chan *message.Message, error) {
 	if feedback.SubscriptionOf(ctx).SameGroup {
 		return nil, fmt.Errorf("the services of all databases would share the queue %q, and take each other's messages: Configure a Group with the database's name", to.Group)

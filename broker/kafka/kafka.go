@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -41,6 +40,7 @@ type Broker struct {
 	// then repeat messages.
 	AtLeastOnce bool
 	// Subscriber and Sink hold further settings. Their Brokers, and the Group, are ignored. Sink.Topic must be nil.
+	// Subscriber.SessionTimeout defaults to 12 s here, unless the cluster forbids that, or the member is static.
 	Subscriber kafka.Config
 	Sink       sink.Config
 }
@@ -66,9 +66,9 @@ func (b Broker) Connect(ctx context.Context, service broker.Service) (broker.Con
 		return nil, fmt.Errorf("reach Kafka: %w", err)
 	}
 	b.Subscriber.Brokers, b.Subscriber.Options = seeds, slices.Concat(b.Options, b.Subscriber.Options)
-	b.Subscriber.Logger = cmp.Or(b.Subscriber.Logger, watermill.NewSlogLogger(service.Logger))
+	b.Subscriber.Logger = cmp.Or(b.Subscriber.Logger, topics.LoggerFor(service.Logger))
 	b.Sink.Brokers, b.Sink.Options, b.Sink.Logger = seeds, slices.Concat(b.Options, b.Sink.Options), cmp.Or(b.Sink.Logger, service.Logger)
-	c := &connection{config: b, logger: service.Logger, admin: kadm.NewClient(client), closeSink: func() {}}
+	c := &connection{config: b, logger: service.Logger, client: client, admin: kadm.NewClient(client), closeSink: func() {}}
 	if b.Create {
 		c.creator.Create = c.create
 	}
@@ -78,7 +78,8 @@ func (b Broker) Connect(ctx context.Context, service broker.Service) (broker.Con
 type connection struct {
 	config    Broker
 	logger    *slog.Logger
-	admin     *kadm.Client
+	client    *kgo.Client
+	admin     *kadm.Client // on client
 	creator   topics.Creator
 	readers   topics.Readers
 	closeSink func()
@@ -135,6 +136,9 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 		topics.LogOwnKey(ctx, c.logger, to)
 	} else if config.Concurrency > 0 { // without lanes, a partition keeps its whole order
 		config.OrderingKey = to.OrderingKey
+	}
+	if config.SessionTimeout == 0 {
+		config.SessionTimeout = c.sessionTimeoutFor(ctx, to.Group)
 	}
 	sub, err := kafka.NewSubscriber(config)
 	if err == nil {

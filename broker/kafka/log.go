@@ -19,8 +19,11 @@ import (
 var _ horizon.Log = (*connection)(nil)
 
 // Backlog leaves segment.ms out, since a segment may also end by its size; see [horizon.Pausable].
-func (c *connection) Backlog(ctx context.Context, topic string) (found horizon.Backlog) {
-	settings, err := c.settingsOf(ctx, topic)
+func (c *connection) Backlog(ctx context.Context, topic string) horizon.Backlog {
+	return backlogOf(c.settingsOf(ctx, topic))
+}
+
+func backlogOf(settings map[string]string, err error) (found horizon.Backlog) {
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return horizon.Backlog{Keeps: defaultHorizon / 2}
 	}
@@ -60,25 +63,23 @@ func despiteElections(ctx context.Context, ask func() error) error {
 
 // idOf returns "" for a topic that is missing.
 func (c *connection) idOf(ctx context.Context, topic string) (string, error) {
-	all, err := c.admin.ListTopics(ctx, topic)
-	if err = cmp.Or(err, all.Error()); errors.Is(err, kerr.UnknownTopicOrPartition) {
-		return "", nil
-	} else if err != nil {
-		return "", fmt.Errorf("look up the topic: %w", err)
+	about, err := c.describe(ctx, topic)
+	if about.Topic == "" {
+		return "", err
 	}
-	return all[topic].ID.String(), nil
+	return about.ID.String(), nil
 }
 
-// committed returns the partitions in which a group has an offset.
-func (c *connection) committed(ctx context.Context, group, topic string) (map[int32]bool, error) {
+// committed returns the offsets of a group, in the partitions where it has one.
+func (c *connection) committed(ctx context.Context, group, topic string) (map[int32]int64, error) {
 	all, err := c.admin.FetchOffsets(ctx, group)
 	if err = cmp.Or(err, all.Error()); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, fmt.Errorf("read the group's offsets: %w", err)
 	}
-	has := make(map[int32]bool)
+	has := make(map[int32]int64)
 	for partition, one := range all[topic] {
 		if one.At >= 0 {
-			has[partition] = true
+			has[partition] = one.At
 		}
 	}
 	return has, nil
@@ -116,9 +117,11 @@ func (c *connection) findPosition(ctx context.Context, group, topic string, from
 }
 
 // Lost looks at the first offsets, and at the policy; see [horizon.Log].
-func (c *connection) Lost(ctx context.Context, topic string) (string, error) {
-	if id, err := c.idOf(ctx, topic); id == "" {
+func (c *connection) Lost(ctx context.Context, topic string, had time.Time) (string, error) {
+	if id, err := c.idOf(ctx, topic); err != nil || id == "" && had.IsZero() {
 		return "", err
+	} else if id == "" {
+		return horizon.Remade, nil
 	}
 	firsts, err := c.admin.ListStartOffsets(ctx, topic)
 	settings, unread := c.settingsOf(ctx, topic)
@@ -133,23 +136,20 @@ func (c *connection) Lost(ctx context.Context, topic string) (string, error) {
 	if isCompacted(settings) {
 		return "it is compacted", nil
 	}
-	return "", nil
-}
-
-// Unread leaves out the last offset of a partition that the group has begun. It may be the marker of a transaction, which nobody acks; see
-// [horizon.Log].
-func (c *connection) Unread(ctx context.Context, group, topic string) (unread int64, err error) {
-	firsts, noFirsts := c.admin.ListStartOffsets(ctx, topic)
-	ends, noEnds := c.admin.ListCommittedOffsets(ctx, topic)
-	read, err := c.admin.FetchOffsets(ctx, group)
-	for partition, end := range ends[topic] {
-		from := firsts[topic][partition].Offset
-		if at, has := read.Lookup(topic, partition); has {
-			from = max(from, at.At+1)
-		}
-		unread += max(end.Offset-from, 0)
+	if had.IsZero() {
+		return "", nil
 	}
-	return unread, errors.Join(noFirsts, noEnds, err, firsts.Error(), ends.Error(), read.Error())
+	stamped, err := c.admin.ListOffsetsAfterMilli(ctx, 0, topic)
+	if err = cmp.Or(err, stamped.Error()); err != nil {
+		return "", fmt.Errorf("look for the topic's first record: %w", err)
+	}
+	for _, first := range stamped[topic] {
+		isEmpty := first.Offset <= 0 && first.Timestamp < 0 // without a timestamp, the offset is the partition's end
+		if !isEmpty && first.Timestamp <= had.UnixMilli() {
+			return "", nil
+		}
+	}
+	return horizon.Remade, nil
 }
 
 // place commits a position in the partitions where the group has no offset: it is new, or its offsets have expired.
@@ -164,7 +164,7 @@ func (c *connection) place(ctx context.Context, to broker.Subscription, at horiz
 		has, err := c.committed(ctx, to.Group, to.Topic)
 		missing := make(kadm.Offsets)
 		for partition, offset := range at.Offsets {
-			if !has[partition] {
+			if _, ok := has[partition]; !ok {
 				missing.AddOffset(to.Topic, partition, offset, -1)
 			}
 		}

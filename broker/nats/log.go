@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -23,7 +22,10 @@ func (c *connection) Backlog(ctx context.Context, topic string) horizon.Backlog 
 	} else if err != nil {
 		return horizon.Backlog{Limit: "the stream's limits"}
 	}
-	config := stream.CachedInfo().Config
+	return backlogOf(stream.CachedInfo().Config)
+}
+
+func backlogOf(config jetstream.StreamConfig) horizon.Backlog {
 	found := horizon.Backlog{Keeps: config.MaxAge}
 	if config.Discard == jetstream.DiscardOld && max(config.MaxMsgs, config.MaxBytes) > 0 || config.MaxMsgsPerSubject > 0 && !config.DiscardNewPerSubject {
 		found.Limit = "the stream's limit of messages or bytes"
@@ -57,28 +59,18 @@ func (c *connection) Position(ctx context.Context, group, topic string, from tim
 }
 
 // Lost can't tell of which subjects the deleted messages were; see [horizon.Log].
-func (c *connection) Lost(ctx context.Context, topic string) (string, error) {
-	stream, err := c.streamOf(ctx, topic)
-	if errors.Is(err, errNoStream) {
-		return "", nil
-	} else if err != nil {
+func (c *connection) Lost(ctx context.Context, topic string, had time.Time) (string, error) {
+	var state jetstream.StreamState
+	if stream, err := c.streamOf(ctx, topic); err == nil {
+		state = stream.CachedInfo().State
+	} else if !errors.Is(err, errNoStream) {
 		return "", err
 	}
-	if state := stream.CachedInfo().State; state.Msgs < state.LastSeq {
+	switch {
+	case state.Msgs < state.LastSeq:
 		return fmt.Sprintf("its stream still holds %d of %d messages", state.Msgs, state.LastSeq), nil
+	case !had.IsZero() && (state.Msgs == 0 || state.FirstTime.After(had)):
+		return horizon.Remade, nil
 	}
 	return "", nil
-}
-
-// Unread includes the messages in flight; see [horizon.Log].
-func (c *connection) Unread(ctx context.Context, group, topic string) (int64, error) {
-	stream, err := c.streamOf(ctx, topic)
-	if err != nil {
-		return 0, err
-	}
-	durable, err := stream.Consumer(ctx, group)
-	if err != nil {
-		return 0, err
-	}
-	return int64(min(durable.CachedInfo().NumPending, math.MaxInt32)) + int64(durable.CachedInfo().NumAckPending), nil
 }

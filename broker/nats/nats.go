@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
@@ -81,6 +82,8 @@ type connection struct {
 	js      jetstream.JetStream
 	creator topics.Creator
 	readers topics.Readers
+	// noPeeking has the names of the streams whose messages it may not get by their sequence.
+	noPeeking sync.Map
 }
 
 // createdKeeps is the MaxAge of the streams of Create.

@@ -67,27 +67,6 @@ func (c *connection) offsetsOf(ctx context.Context, table, topic string) (quoted
 	return quoted, err
 }
 
-// countUnread goes by the offsets, since counting would read the whole backlog.
-const countUnread = `
-SELECT CASE WHEN (transaction_id, "offset") > (last_processed_transaction_id, coalesce(offset_acked, 0))
-       THEN greatest("offset" - coalesce(offset_acked, 0), 1) ELSE 0 END
-FROM {offsets}
-LEFT JOIN (SELECT transaction_id, "offset" FROM {messages} ORDER BY 1 DESC, 2 DESC LIMIT 1) AS last ON true
-WHERE consumer_group = $1`
-
-// Unread is exact only in whether it is 0; see [horizon.Log].
-func (c *connection) Unread(ctx context.Context, group, topic string) (unread int64, err error) {
-	table, err := c.tableOf(topic)
-	if err != nil {
-		return 0, err
-	}
-	offsets, err := c.offsetsOf(ctx, table, topic)
-	if err == nil {
-		err = c.config.Pool.QueryRow(ctx, strings.NewReplacer("{messages}", table, "{offsets}", offsets).Replace(countUnread), group).Scan(&unread)
-	}
-	return unread, err
-}
-
 func (c *connection) hasGroup(ctx context.Context, table, group, topic string) (has bool, err error) {
 	offsets, err := c.offsetsOf(ctx, table, topic)
 	if err == nil && offsets != "" {
@@ -110,14 +89,16 @@ SELECT coalesce(
   nullif(pg_stat_get_tuples_deleted(to_regclass($1::text)), 0) + 1,
   (SELECT 0 FROM pg_index WHERE indrelid = to_regclass($1::text) AND indisprimary
      AND (pg_relation_size(indexrelid) > current_setting('block_size')::int OR pg_relation_filenode(indrelid) <> indrelid)),
-  1)`
+  1),
+  (SELECT created_at::timestamptz FROM {messages} ORDER BY transaction_id, "offset" LIMIT 1)`
 
 // Lost also counts a first row that was rolled back; see [horizon.Log].
-func (c *connection) Lost(ctx context.Context, topic string) (string, error) {
+func (c *connection) Lost(ctx context.Context, topic string, had time.Time) (string, error) {
 	var first int64
+	var firstAt *time.Time
 	found, err := c.shapeOf(ctx, topic)
 	if err == nil {
-		err = c.config.Pool.QueryRow(ctx, strings.ReplaceAll(firstOffset, "{messages}", found.table), found.table).Scan(&first)
+		err = c.config.Pool.QueryRow(ctx, strings.ReplaceAll(firstOffset, "{messages}", found.table), found.table).Scan(&first, &firstAt)
 	}
 	switch {
 	case err != nil && !errors.Is(err, errMissing):
@@ -126,6 +107,8 @@ func (c *connection) Lost(ctx context.Context, topic string) (string, error) {
 		return "its table was emptied", nil
 	case first > 1:
 		return fmt.Sprintf("its rows begin at offset %d", first), nil
+	case !had.IsZero() && (firstAt == nil || firstAt.After(had)):
+		return horizon.Remade, nil
 	}
 	return "", nil
 }

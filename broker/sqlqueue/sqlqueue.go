@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
@@ -65,6 +66,7 @@ type connection struct {
 	logger  *slog.Logger
 	creator topics.Creator
 	waker   *waker
+	offsets sync.Map // the quoted name of each topic's table of offsets, once it was found
 }
 
 func (c *connection) Close() error {

@@ -33,7 +33,7 @@ var routine = []string{"bench", "migrate up", "sweep"}
 
 // changing is what a command that changes something is called after.
 var changing = []string{
-	"answer", "begin", "book", "cancel", "complete", "distrust", "drop", "edit-header", "end", "erase", "fail", "forget", "mark-done", "pause", "reconcile", "redrive", "relay", "release", "repeat", "resend", "reset", "resume", "retire", "retry", "run", "skip", "turn-back", "up",
+	"acknowledge", "answer", "begin", "book", "cancel", "complete", "distrust", "drop", "edit-header", "end", "erase", "fail", "forget", "mark-done", "pause", "reconcile", "redrive", "relay", "release", "repeat", "resend", "reset", "resume", "retire", "retry", "run", "skip", "turn-back", "up",
 	"bench", "sweep",
 }
 

@@ -36,6 +36,8 @@ func (b *bed) causesInPauses() []cause {
 		}, nil},
 		{triage.PauseDrops, func() { b.report("billing", time.Now().Add(-90*time.Minute), store.Settings{}) }, nil},
 		{triage.PauseIgnored, func() { b.report("billing", time.Now(), store.Settings{Front: "messages"}) }, nil},
+		{triage.LostMessages, func() { b.look("losing", time.Now(), horizon.Standing{Gap: horizon.Gap{Count: 89}}) }, nil},
+		{triage.BacklogDrops, func() { b.look("stopped", time.Now().Add(-3*time.Hour), idleWithin(4*time.Hour)) }, nil},
 		{triage.PauseWindow, func() {
 			b.call(b.own("waiting", time.Hour), "key", provider.Unknown)
 			b.changeDeferred(`UPDATE oncebox.idempotency_store SET locked_until = now(), created_at = now() - interval '40 minutes' WHERE status = 'PROCESSING';

@@ -180,6 +180,7 @@ func (c Config) options(topic string, team *team) []kgo.Opt {
 		kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()),
 		kgo.ConsumeResetOffset(kgo.RewindOffset(rewind)),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.KeepControlRecords(), // so that the group can pass the markers of transactions
 		kgo.RebalanceTimeout(c.RebalanceTimeout),
 		kgo.SessionTimeout(c.SessionTimeout),
 		kgo.HeartbeatInterval(min(3*time.Second, c.SessionTimeout/4)),
@@ -187,6 +188,7 @@ func (c Config) options(topic string, team *team) []kgo.Opt {
 		kgo.AutoCommitInterval(c.CommitEvery),
 		kgo.BlockRebalanceOnPoll(),
 		kgo.OnOffsetsFetched(team.owners.fetched),
+		kgo.OnPartitionsAssigned(team.assigned),
 		kgo.OnPartitionsRevoked(team.revoked),
 		kgo.OnPartitionsLost(team.lost),
 		kgo.WithHooks(reach{team.log}),

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
@@ -26,8 +27,8 @@ func (l clientLog) Log(level kgo.LogLevel, text string, pairs ...any) {
 	for i := 1; i < len(pairs); i += 2 {
 		if err, is := pairs[i].(error); is && level == kgo.LogLevelError {
 			cause = err
-		} else {
-			fields[fmt.Sprint(pairs[i-1])] = pairs[i]
+		} else if name := fmt.Sprint(pairs[i-1]); name != "topic" && name != "group" { // each line has these
+			fields[name] = pairs[i]
 		}
 	}
 	if level == kgo.LogLevelError {
@@ -37,9 +38,16 @@ func (l clientLog) Log(level kgo.LogLevel, text string, pairs ...any) {
 	l.to.Debug("Kafka client: "+text, fields)
 }
 
-// fault logs an error that the client may report too. It skips network errors, which are part of an outage.
+// isOutvoted reports whether the group has gone on without this member. That needs nobody: it joins again, and says what it has lost.
+func isOutvoted(err error) bool {
+	return slices.ContainsFunc([]error{
+		kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.RebalanceInProgress, kerr.FencedMemberEpoch, kerr.StaleMemberEpoch,
+	}, func(one error) bool { return errors.Is(err, one) })
+}
+
+// fault logs an error that the client may report too. It skips network errors, which are part of an outage, and those of a rebalance.
 func fault(to *subscription.Log, text string, err error, fields watermill.LogFields) {
-	if _, away := errors.AsType[net.Error](err); away {
+	if _, away := errors.AsType[net.Error](err); away || isOutvoted(err) {
 		return
 	}
 	kind := err.Error()

@@ -15,14 +15,15 @@ import (
 // leftInOrder is that metadata. Every other commit has the member's ID there.
 const leftInOrder = "oncebox: left in order"
 
-// lastOwners knows of the assigned partitions whose last owner may have died.
-type lastOwners struct{ died sync.Map } // by partition
+// lastOwners knows of the assigned partitions whose last owner may have died, and the offsets at which they were left.
+type lastOwners struct{ died, committed sync.Map } // by partition
 
 // fetched reads the offsets of a new assignment.
 func (o *lastOwners) fetched(_ context.Context, _ *kgo.Client, offsets *kmsg.OffsetFetchResponse) error {
 	for _, group := range offsets.Groups { // one, also from an old broker
 		for _, topic := range group.Topics { // one
 			for _, one := range topic.Partitions {
+				o.committed.Store(one.Partition, one.Offset)
 				o.died.Store(one.Partition, one.Offset >= 0 && (one.Metadata == nil || *one.Metadata != leftInOrder))
 			}
 		}

@@ -58,6 +58,7 @@ func NewSubscriber(config Config) (*Subscriber, error) {
 func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
 	open := func(ctx context.Context, output *subscription.Output) (subscription.Run, error) {
 		team := newTeam(s.config, topic, output)
+		team.atGap = feedback.SubscriptionOf(ctx).AtGap
 		// The client outlives the cancel of ctx, to commit what the running handlers ack.
 		life, end := context.WithCancel(context.WithoutCancel(ctx))
 		client, err := kgo.NewClient(append(s.config.options(topic, team), kgo.WithContext(life))...)

@@ -36,7 +36,8 @@ type team struct {
 	log     *subscription.Log
 	lanes   *subscription.Lanes[inLane] // nil without Concurrency
 	owners  lastOwners
-	running sync.WaitGroup // has an entry for each worker, for finishRebalance and for watchTopic
+	atGap   func(context.Context) bool // see feedback.Subscription
+	running sync.WaitGroup             // has an entry for each worker, for finishRebalance and for watchTopic
 
 	mu      sync.Mutex // guards workers
 	workers map[int32]*worker
@@ -63,7 +64,7 @@ func (t *team) run(ctx, stopping, patience context.Context, client *kgo.Client, 
 		fetched := client.PollFetches(stopping)
 		fetched.EachPartition(func(from kgo.FetchTopicPartition) {
 			if len(from.Records) > 0 {
-				t.workerOf(ctx, stopping, patience, client, from.Partition).queue.put(from.Records)
+				t.receive(stopping, t.workerOf(ctx, stopping, patience, client, from.Partition), from.FetchPartition)
 			}
 		})
 		client.AllowRebalance()
@@ -77,6 +78,32 @@ func (t *team) run(ctx, stopping, patience context.Context, client *kgo.Client, 
 	disarm := context.AfterFunc(patience, func() { time.AfterFunc(leaveTimeout, end) })
 	defer disarm()
 	client.CloseAllowingRebalance()
+}
+
+// receive passes the records of a fetch on to their worker, without the markers of transactions.
+func (t *team) receive(ctx context.Context, w *worker, from kgo.FetchPartition) {
+	last := from.Records[len(from.Records)-1]
+	if first := min(from.Records[0].Offset, from.LogStartOffset); w.expects >= 0 && w.expects < first {
+		t.tellGap(ctx, from.Partition, w.expects, first)
+	}
+	records := slices.DeleteFunc(from.Records, func(one *kgo.Record) bool { return one.Attrs.IsControl() })
+	w.expects = last.Offset + 1
+	w.marks.fetched(records, last)
+	if len(records) > 0 {
+		w.queue.put(records)
+	}
+}
+
+var errDeleted = errors.New("they will never be handled")
+
+// tellGap reports records that retention has deleted. The client goes on at the oldest that is left.
+func (t *team) tellGap(ctx context.Context, partition int32, from, until int64) {
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	if t.atGap == nil || !t.atGap(ctx) {
+		t.log.Error("Kafka has deleted records that the group has not read", errDeleted,
+			watermill.LogFields{"partition": partition, "from_offset": from, "at_most": until - from})
+	}
 }
 
 // watchTopic reports a deleted topic, looking as often as the client renews its metadata. The client itself waits in
@@ -163,7 +190,10 @@ func (t *team) workerOf(ctx, stopping, patience context.Context, client *kgo.Cli
 		working, cancel := context.WithCancel(ctx)
 		dealing, stop := context.WithCancel(stopping)
 		one = t.newWorker(client, partition)
-		one.stop, one.cancel = stop, cancel
+		one.stop, one.cancel, one.expects = stop, cancel, -1
+		if committed, ok := t.owners.committed.Load(partition); ok {
+			one.expects, _ = committed.(int64)
+		}
 		t.workers[partition] = one
 		t.running.Go(func() { t.work(working, dealing, patience, one) })
 	}
@@ -212,6 +242,13 @@ func (t *team) leaving(partitions map[string][]int32) map[int32]*worker {
 	return gone
 }
 
+// assigned is also called with no partition, after each rebalance.
+func (t *team) assigned(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
+	if taken := partitions[t.topic]; len(taken) > 0 {
+		t.log.Info("Partitions are taken over", watermill.LogFields{"partitions": slices.Sorted(slices.Values(taken))})
+	}
+}
+
 // revoked is called while the group waits. Messages in flight get RevokeTimeout to finish.
 func (t *team) revoked(ctx context.Context, client *kgo.Client, partitions map[string][]int32) {
 	patience, cancel := context.WithTimeout(ctx, t.config.RevokeTimeout)
@@ -235,6 +272,10 @@ func (t *team) lost(_ context.Context, _ *kgo.Client, partitions map[string][]in
 	for _, one := range t.leaving(partitions) {
 		one.lose()
 	}
+	if gone := partitions[t.topic]; len(gone) > 0 {
+		t.log.Warn("This process was silent or cut off for too long, and has lost its partitions; their last records come back",
+			watermill.LogFields{"partitions": slices.Sorted(slices.Values(gone))})
+	}
 }
 
 // commit commits what is acked, and notes which partitions were left in order.
@@ -242,7 +283,9 @@ func (t *team) commit(ctx context.Context, client *kgo.Client, left []int32) {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
 	if err := client.CommitMarkedOffsets(ctx); err != nil {
-		t.log.Error("Can't commit offsets; records come back", err, nil)
+		if !isOutvoted(err) {
+			t.log.Error("Can't commit offsets; records come back", err, nil)
+		}
 		return
 	}
 	leave(ctx, client, t.topic, left)

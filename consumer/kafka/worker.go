@@ -1,8 +1,10 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,6 +28,8 @@ type worker struct {
 	done     chan struct{}      // closed when it has ended
 	foreign  atomic.Bool        // the partition may be another member's
 	doubt    atomic.Int32       // see feedback.Note
+
+	expects int64 // the offset at which the next fetch begins, or -1; only the team's run uses it
 
 	// Only run uses the remaining fields.
 	line    []*kgo.Record // taken from the queue, and not acked
@@ -114,11 +118,15 @@ type marks struct {
 	all       map[string]map[int32]kgo.EpochOffset
 	of        map[int32]kgo.EpochOffset
 	partition int32
+
+	mu     sync.Mutex  // guards the rest, and calls of mark
+	open   *kgo.Record // the last record that was fetched, until it is handled
+	marker *kgo.Record // the last marker after it, or nil
 }
 
 func newMarks(client *kgo.Client, topic string, partition int32) *marks {
 	of := make(map[int32]kgo.EpochOffset, 1)
-	return &marks{client, map[string]map[int32]kgo.EpochOffset{topic: of}, of, partition}
+	return &marks{client: client, all: map[string]map[int32]kgo.EpochOffset{topic: of}, of: of, partition: partition}
 }
 
 // at returns the offsets that say that all before a record is handled, and if through is set, the record as well. They
@@ -132,6 +140,33 @@ func (m *marks) at(record *kgo.Record, through bool) map[string]map[int32]kgo.Ep
 	return m.all
 }
 
+// fetched notes the records of a fetch, which ends with last. If that is a marker, the group passes it as soon as they are handled. Otherwise
+// it would look behind for ever on a quiet topic.
+func (m *marks) fetched(records []*kgo.Record, last *kgo.Record) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(records) > 0 {
+		m.open, m.marker = placeOnly(records[len(records)-1]), nil
+	}
+	switch {
+	case !last.Attrs.IsControl():
+	case m.open == nil:
+		m.client.MarkCommitOffsets(m.at(last, true))
+	default:
+		m.marker = placeOnly(last)
+	}
+}
+
+// placeOnly returns a record that does not keep its fetch in memory.
+func placeOnly(of *kgo.Record) *kgo.Record {
+	return &kgo.Record{LeaderEpoch: of.LeaderEpoch, Offset: of.Offset}
+}
+
 func (m *marks) mark(record *kgo.Record, through bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if through && m.open != nil && record.Offset == m.open.Offset {
+		record, m.open, m.marker = cmp.Or(m.marker, record), nil, nil
+	}
 	m.client.MarkCommitOffsets(m.at(record, through))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/aws/aws-sdk-go-v2/aws"
 	sdk "github.com/aws/aws-sdk-go-v2/service/sqs"
+	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/internal/destination"
@@ -93,6 +94,23 @@ func (c *connection) Backlog(ctx context.Context, topic string) horizon.Backlog 
 		return horizon.Backlog{Keeps: q.retention}
 	}
 	return horizon.Backlog{Keeps: defaultRetention}
+}
+
+// Standing has the estimates of SQS, which shows neither the age of messages nor those that it has dropped; see [horizon.Watched].
+func (c *connection) Standing(ctx context.Context, _, topic string, _ horizon.Mark) (found horizon.Standing, err error) {
+	q, err := c.queues.find(ctx, topic)
+	if err != nil {
+		return found, err
+	}
+	said, err := c.queues.client.GetQueueAttributes(ctx, &sdk.GetQueueAttributesInput{QueueUrl: &q.url, AttributeNames: []types.QueueAttributeName{"All"}})
+	if err != nil {
+		return found, fmt.Errorf("count the queue's messages: %w", err)
+	}
+	found.Rough, found.Backlog.Keeps = true, cmp.Or(time.Duration(number(said.Attributes["MessageRetentionPeriod"]))*time.Second, q.retention)
+	if visible, has := said.Attributes["ApproximateNumberOfMessages"]; has {
+		found.Unread = new(int64(number(visible) + number(said.Attributes["ApproximateNumberOfMessagesNotVisible"])))
+	}
+	return found, nil
 }
 
 func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-chan *message.Message, error) {

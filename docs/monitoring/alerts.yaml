@@ -143,17 +143,19 @@ groups:
       - alert: OnceboxConsumerBehind
         expr: >-
           max without (instance, pod) (oncebox_consumer_behind_seconds) > 15 * 60
-          and max without (instance, pod) (oncebox_consumer_report_age_seconds) < 300
+          and (max without (instance, pod) (oncebox_consumer_report_age_seconds) < 300
+          or max without (instance, pod, rule, of) (label_replace(oncebox_needs_operator{rule="consumer_behind"}, "consumer", "$1", "of", "(.*)")) > 0)
         for: 10m
         labels: {severity: warn}
         annotations: &consumerBehind
-          summary: '{{ $labels.consumer }} is handling messages that are {{ $value | humanizeDuration }} old'
+          summary: '{{ $labels.consumer }} has yet to finish messages that are {{ $value | humanizeDuration }} old'
           description: 'Start more processes, or find the bottleneck with `oncebox top`. Tables grow meanwhile, because the sweeper keeps the claims that the backlog needs.'
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#consumer-behind
       - alert: OnceboxConsumerBehind
         expr: >-
           max without (instance, pod) (oncebox_consumer_behind_seconds) > 6 * 3600
-          and max without (instance, pod) (oncebox_consumer_report_age_seconds) < 300
+          and (max without (instance, pod) (oncebox_consumer_report_age_seconds) < 300
+          or max without (instance, pod, rule, of) (label_replace(oncebox_needs_operator{rule="consumer_behind"}, "consumer", "$1", "of", "(.*)")) > 0)
         for: 10m
         labels: {severity: page}
         annotations: *consumerBehind
@@ -307,6 +309,24 @@ groups:
           description: '`oncebox stuck` says since when, and `oncebox top` on which host. If the job was removed on purpose, run `oncebox jobs retire {{ $labels.of }}`.'
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#jobs
 
+      - alert: OnceboxMessagesLost
+        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"messages_lost"}) > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: 'The broker has deleted messages that {{ $labels.of }} had not read'
+          description: '`oncebox stuck` says how many. Have their producer send them again, then run `oncebox consumers acknowledge {{ $labels.of }}`.'
+          runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#lost-messages
+
+      - alert: OnceboxRetentionNear
+        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"backlog_retention|pause_retention"}) > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: 'The backlog of {{ $labels.of }} is past half of what the broker keeps'
+          description: '`oncebox stuck` says how much is left. Start or resume the consumer, give it more processes, or raise the retention.'
+          runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#lost-messages
+
       - alert: OnceboxDatabaseGoneBack
         expr: max without (instance, pod) (oncebox_needs_operator{rule=~"gone_back"}) > 0
         for: 1m
@@ -326,7 +346,7 @@ groups:
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#effects-after-undoing
 
       - alert: OnceboxNeedsOperator
-        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"dead_letters|deferred_behind|deferred_long|parked_messages|paused|pause_ignored|pause_retention|pause_window|restore_open|stale_entities|wrong_clock|stream_held|stream_unread"}) > 0
+        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"dead_letters|deferred_behind|deferred_long|parked_messages|paused|pause_ignored|pause_window|restore_open|stale_entities|wrong_clock|stream_held|stream_unread"}) > 0
         for: 15m
         labels: {severity: warn}
         annotations:

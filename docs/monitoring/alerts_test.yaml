@@ -143,13 +143,14 @@ tests:
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxConsumerBehind", severity="warn", alertstate="firing"})', eval_time: 9m, exp_samples: []}
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxConsumerBehind", severity="warn", alertstate="firing"})', eval_time: 12m, exp_samples: [{labels: '{job="over"}', value: 1}]}
 
-  # A little more than six hours; and a consumer that was removed long ago.
+  # A little more than six hours, in which it has got no message; and a consumer that was removed long ago.
   - name: OnceboxConsumerBehind, page
     interval: 1m
     input_series:
       - {series: 'oncebox_consumer_behind_seconds{job="over", consumer="shop"}', values: '21601x120'}
       - {series: 'oncebox_consumer_behind_seconds{job="below", consumer="shop"}', values: '90000x120'}
-      - {series: 'oncebox_consumer_report_age_seconds{job="over", consumer="shop"}', values: '30x120'}
+      - {series: 'oncebox_consumer_report_age_seconds{job="over", consumer="shop"}', values: '21601x120'}
+      - {series: 'oncebox_needs_operator{job="over", rule="consumer_behind", of="shop"}', values: '1x120'}
       - {series: 'oncebox_consumer_report_age_seconds{job="below", consumer="shop"}', values: '604801x120'}
     promql_expr_test:
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxConsumerBehind", severity="page", alertstate="firing"})', eval_time: 9m, exp_samples: []}
@@ -459,6 +460,26 @@ tests:
     promql_expr_test:
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxJobNotRunning", severity="warn", alertstate="firing"})', eval_time: 10m, exp_samples: []}
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxJobNotRunning", severity="warn", alertstate="firing"})', eval_time: 12m, exp_samples: [{labels: '{job="over"}', value: 1}]}
+
+  - name: OnceboxMessagesLost, page
+    interval: 1m
+    input_series:
+      - {series: 'oncebox_needs_operator{job="over", rule="messages_lost", of="shop"}', values: '0x9 1x30'}
+      - {series: 'oncebox_needs_operator{job="below", rule="messages_lost"}', values: '0x40'}
+      - {series: 'oncebox_needs_operator{job="below", rule="dead_letters", of="shop"}', values: '1x40'}
+    promql_expr_test:
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxMessagesLost", severity="page", alertstate="firing"})', eval_time: 10m, exp_samples: []}
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxMessagesLost", severity="page", alertstate="firing"})', eval_time: 12m, exp_samples: [{labels: '{job="over"}', value: 1}]}
+
+  - name: OnceboxRetentionNear, page
+    interval: 1m
+    input_series:
+      - {series: 'oncebox_needs_operator{job="over", rule="pause_retention", of="shop"}', values: '0x9 1x30'}
+      - {series: 'oncebox_needs_operator{job="below", rule="backlog_retention"}', values: '0x40'}
+      - {series: 'oncebox_needs_operator{job="below", rule="dead_letters", of="shop"}', values: '1x40'}
+    promql_expr_test:
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxRetentionNear", severity="page", alertstate="firing"})', eval_time: 10m, exp_samples: []}
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxRetentionNear", severity="page", alertstate="firing"})', eval_time: 12m, exp_samples: [{labels: '{job="over"}', value: 1}]}
 
   - name: OnceboxDatabaseGoneBack, page
     interval: 1m

@@ -44,6 +44,24 @@ func (d *Deployment) See(now time.Time) {
 	d.Silent, d.Asked, d.Stopped = 0, time.Time{}, false
 }
 
+// Seen returns the last sign of life of any deployment, or zero.
+func (c *Contract) Seen() (last time.Time) {
+	for _, d := range c.Deployments {
+		if d.Seen.After(last) {
+			last = d.Seen
+		}
+	}
+	return last
+}
+
+// LastRun returns a time after which the deployment has had no process, or zero if it gives no signs of life.
+func (d Deployment) LastRun() time.Time {
+	if d.Stopped || d.Seen.IsZero() {
+		return d.Seen
+	}
+	return d.Seen.Add(RenewEvery)
+}
+
 // Renew records that a deployment still runs. The others age by at most RenewEvery, so that neither an outage nor a clock that
 // jumps can end one that runs. It returns the topics whose last deployment has ended now.
 func (c *Contract) Renew(terms Terms, now time.Time) (unread []string) {

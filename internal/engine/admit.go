@@ -20,12 +20,21 @@ func (c *Core) admit(ctx context.Context, d *delivery) error {
 		return c.identifyCall(d)
 	case d.accompanied && (d.suspect || d.origin.Deadly != nil || d.message.isRedriven()):
 		return errComesAlone
+	case c.isBeforeStart(d):
+		return ErrUnwanted
 	case d.accompanied:
 		return c.identify(ctx, d)
 	case c.isForeignRedrive(d):
 		return errForeignRedrive
 	}
 	return c.identifyWatched(ctx, d)
+}
+
+// isBeforeStart reports whether the broker has stamped a message before the consumer's StartAt. A position can't skip all of these, since
+// a producer may set timestamps in any order.
+func (c *Core) isBeforeStart(d *delivery) bool {
+	start := c.service.Skips
+	return start != nil && d.origin != nil && d.origin.Stamp.Before(*start) && d.origin.Stamp.Unix() > 0 && d.due() == nil && !d.message.isRedriven()
 }
 
 var (

@@ -39,7 +39,7 @@ func (c *Transactional) inLineage(b *batch, tx store.Batch, all []*delivery, run
 		return run
 	}
 	return func(ctx context.Context, tracked store.Tracking) (store.Answer, error) {
-		own := &rebuild.Run{Muted: c.lastMuted.Load()}
+		own := &rebuild.Run{Muted: c.lastMuted.Load(), Senders: sendersOf(b.lineage, all)}
 		if known := all[0].muted; known != nil {
 			own.Muted = *known
 		}
@@ -61,7 +61,20 @@ func (c *Transactional) inLineage(b *batch, tx store.Batch, all []*delivery, run
 	}
 }
 
-// wasSent reports whether another consumer of the lineage has sent the events of a message. If not, the transaction of ctx may.
+// sendersOf returns [rebuild.Run].Senders.
+func sendersOf(of *rebuild.Lineage, all []*delivery) map[dedup.ClaimID]dedup.ClaimID {
+	if of.Sender == "" {
+		return nil
+	}
+	senders := make(map[dedup.ClaimID]dedup.ClaimID, len(all))
+	for _, d := range all {
+		senders[d.claim.ID], _ = dedup.NewClaimID(of.Sender, d.key) // both have made claims before
+	}
+	return senders
+}
+
+// wasSent reports whether another consumer of the lineage has sent the events of a message, or an operator has given them up.
+// If not, the transaction of ctx may.
 func (c *Transactional) wasSent(ctx context.Context, of *rebuild.Lineage, d *delivery) (bool, error) {
 	claim := store.Claim{At: d.claim.At, Scope: d.claim.Scope}
 	stamp := d.firstStamp()
@@ -69,7 +82,8 @@ func (c *Transactional) wasSent(ctx context.Context, of *rebuild.Lineage, d *del
 		return false, nil
 	}
 	old, unfinished := stamp.Before(of.Before), false
-	for _, name := range of.Earlier {
+	var left []rebuild.Unfinished
+	for i, name := range of.Earlier {
 		claim.Consumer.Name = name
 		claim.ID, _ = dedup.NewClaimID(name, d.key) // both have made claims before
 		held, forgotten, err := c.roles.Lifecycle.PeekClaim(ctx, claim)
@@ -79,9 +93,17 @@ func (c *Transactional) wasSent(ctx context.Context, of *rebuild.Lineage, d *del
 		skew := min(ClockSkew, cmp.Or(of.Retention, c.config.Retention)/2)
 		old = old || !forgotten.IsZero() && stamp.Before(forgotten.Add(skew))
 		unfinished = unfinished || held != nil // a dead letter, or a deferred message
+		if held == nil {
+			left = append(left, rebuild.Unfinished{Consumer: name, Claim: claim.ID, Letters: c.unreadAt(name, i < len(of.Earlier)-1, d)})
+		} else if held.Record.Status == dedup.Failed {
+			left = append(left, rebuild.Unfinished{Consumer: name, Claim: claim.ID, Failed: true})
+		}
 	}
 	if old && !unfinished && !stamp.IsZero() {
 		return true, nil
+	}
+	if dropped, err := c.anyDropped(ctx, left); dropped || err != nil {
+		return true, err
 	}
 	name := digest("oncebox lineage 1", of.Root)
 	claim.Consumer = c.identity
@@ -91,6 +113,28 @@ func (c *Transactional) wasSent(ctx context.Context, of *rebuild.Lineage, d *del
 		return true, errRivalSends
 	}
 	return held != nil, err
+}
+
+// anyDropped asks outside the transaction that ctx carries.
+func (c *Transactional) anyDropped(ctx context.Context, all []rebuild.Unfinished) (dropped bool, err error) {
+	outside, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	defer context.AfterFunc(ctx, cancel)()
+	for i := 0; i < len(all) && !dropped && err == nil; i++ {
+		dropped, err = c.service.WasDropped(outside, all[i])
+	}
+	return dropped, err
+}
+
+// unreadAt returns [rebuild.Unfinished].Letters. If that consumer is a rebuild too, its letter may have the first timestamp.
+func (c *Core) unreadAt(consumer string, isRebuild bool, d *delivery) (ids [][16]byte) {
+	letter := c.letterOf(d.message)
+	letter.Consumer, letter.Metadata = store.Consumer{Name: consumer}, maps.Clone(c.withFirstStamp(d, letter.Metadata))
+	if isRebuild {
+		ids = append(ids, letter.ID())
+	}
+	delete(letter.Metadata, headers.FirstStamp)
+	return append(ids, letter.ID())
 }
 
 // firstStamp returns the timestamp with which the message has first come from the broker, or zero. A retry has none, and a redrive a new one.

@@ -24,14 +24,17 @@ type Backlog struct {
 
 // Log is the role of a broker's connection whose topics keep what was read. A topic that is missing counts as empty.
 type Log interface {
+	Watched
 	// Position returns where a group begins that is to read the messages from a time on, or only future ones if that is zero. Errors
 	// include [ErrNoLog] and [ErrHasPosition].
 	Position(ctx context.Context, group, topic string, from time.Time) (Position, error)
-	// Lost says what shows that a topic no longer has all its messages, or returns "".
-	Lost(ctx context.Context, topic string) (string, error)
-	// Unread returns about how many messages a subscribed group has yet to ack.
-	Unread(ctx context.Context, group, topic string) (int64, error)
+	// Lost says what shows that a topic no longer has all its messages, or returns "". It is known to have had one at the time had,
+	// unless that is zero.
+	Lost(ctx context.Context, topic string, had time.Time) (string, error)
 }
+
+// Remade is the result of [Log].Lost for a topic that is younger than its first message.
+const Remade = "it was made again"
 
 // The errors of [Log].
 var (

@@ -65,12 +65,13 @@ func (s State) LineageOf(consumer string) (found *rebuild.Lineage) {
 	return found
 }
 
-// Spared returns the consumers whose backlog needs all their claims. Those of a rebuild also tell the earlier consumer what was sent.
+// Spared returns the consumers whose backlog needs all their claims. Those of a rebuild and of its earlier consumers also tell
+// each other what was sent.
 func (s State) Spared(now time.Time) []string {
 	names := slices.Collect(maps.Keys(s.Paused))
 	for name, one := range s.Rebuilds {
 		if one.Until.IsZero() {
-			names = append(names, name)
+			names = append(append(names, name), one.Earlier...)
 		}
 	}
 	for name, until := range s.Catching {

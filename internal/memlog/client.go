@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/horizon"
@@ -13,8 +15,6 @@ import (
 
 // ErrAway is the error of a client during an outage, and after it was cut.
 var ErrAway = reach.Down(errors.New("the broker can't be reached"))
-
-var errNoGroup = errors.New("the topic has no such group")
 
 // Client is how one process reaches a log. Each of its methods that returns an error may return [ErrAway].
 type Client struct {
@@ -116,8 +116,8 @@ func (c *Client) Position(_ context.Context, group, name string, from time.Time)
 	return at, err
 }
 
-// Lost implements [horizon.Log].
-func (c *Client) Lost(_ context.Context, name string) (sign string, err error) {
+// Lost implements [horizon.Log]. A topic is never made again.
+func (c *Client) Lost(_ context.Context, name string, _ time.Time) (sign string, err error) {
 	err = c.request(name, func(t *topic) error {
 		if t.deleted > 0 {
 			sign = fmt.Sprintf("its stream still holds %d of %d messages", len(t.messages)-t.deleted, len(t.messages))
@@ -127,17 +127,25 @@ func (c *Client) Lost(_ context.Context, name string) (sign string, err error) {
 	return sign, err
 }
 
-// Unread implements [horizon.Log]. It includes the messages in flight, and fails for an unknown group.
-func (c *Client) Unread(_ context.Context, group, name string) (count int64, err error) {
+// Standing implements [horizon.Watched]. Its mark has in Acks how many messages the group has lost.
+func (c *Client) Standing(_ context.Context, group, name string, last horizon.Mark) (found horizon.Standing, err error) {
 	err = c.request(name, func(t *topic) error {
-		g, ok := t.groups[group]
-		if !ok {
-			return errNoGroup
+		found.Backlog.Keeps = c.log.keeps
+		next := int64(t.deleted)
+		if g, ok := t.groups[group]; ok {
+			floor := slices.Min(append(slices.Collect(maps.Keys(g.unacked)), g.next))
+			next, found.Unread = int64(floor), new(int64(len(t.messages)-g.next+len(g.unacked)))
+			if floor < len(t.messages) {
+				found.Oldest = t.messages[floor].At
+			}
+			found.Mark.Acks, found.Gap.Count = g.lost, g.lost-last.Acks
+		} else if marked, has := last.Next[0]; has {
+			next, found.Gap.Count = max(next, marked), next-marked
 		}
-		count = int64(len(t.messages) - g.next + len(g.unacked))
+		found.Mark.Topic, found.Mark.Next, found.Gap.Count = name, map[int32]int64{0: next}, max(found.Gap.Count, 0)
 		return nil
 	})
-	return count, err
+	return found, err
 }
 
 // HasReadSince reports whether a group is known to have acked a message after a time; see whole.Positioned.

@@ -21,6 +21,7 @@ type group struct {
 	due     map[int]time.Time // when an unacked message that no reader has comes again
 	doubted int               // the messages before this offset were with a reader that may have died
 	lastAck time.Time
+	lost    int64 // how many messages were deleted before their ack
 	turn    *Turn // nil if nobody reads
 }
 
@@ -30,9 +31,11 @@ func newGroup(offset int, ordered bool) *group {
 
 // skipTo forgets the messages before an offset.
 func (g *group) skipTo(first int) {
+	g.lost += int64(max(first-g.next, 0))
 	g.next = max(g.next, first)
 	for offset := range g.unacked {
 		if offset < first {
+			g.lost++
 			delete(g.unacked, offset)
 			delete(g.due, offset)
 		}

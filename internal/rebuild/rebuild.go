@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -27,6 +28,18 @@ type Lineage struct {
 	Retention time.Duration `json:"retention,omitempty"`
 	// Until is when the others were found to be retired, or zero. They have seen no later message.
 	Until time.Time `json:"until,omitzero"`
+	// Sender is the consumer from whose claims the IDs of its events are derived, for good. It is empty for its own.
+	Sender string `json:"-"`
+}
+
+// Unfinished is a message for which an earlier consumer has no completed claim.
+type Unfinished struct {
+	Consumer string
+	// Claim is the one that it has there, or would have. Failed means that it has one, and so has had a dead letter.
+	Claim  dedup.ClaimID
+	Failed bool
+	// Letters are the IDs that its dead letter would have if the consumer could not read it.
+	Letters [][16]byte
 }
 
 // Run is one run of a handler in a lineage.
@@ -35,6 +48,8 @@ type Run struct {
 	Muted bool
 	// Sends is set when it has tried to send anything.
 	Sends atomic.Bool
+	// Senders has, for each claim of the run, the one from which the IDs of its events are derived. It may be nil.
+	Senders map[dedup.ClaimID]dedup.ClaimID
 }
 
 type runKey struct{}
@@ -55,6 +70,18 @@ func Mutes(ctx context.Context) bool {
 		run.Sends.Store(true)
 	}
 	return run != nil && run.Muted
+}
+
+// Assign is ids.Assign, but gives the events of a rebuild the IDs that the earlier consumer would give them. After a restore, the other of
+// the two may be the one that sends.
+func Assign(ctx context.Context, ids *store.MessageIDs, messages []store.Message) []store.Message {
+	if run, _ := ctx.Value(runKey{}).(*Run); run != nil {
+		if sender, has := run.Senders[ids.Claim]; has {
+			defer func(own dedup.ClaimID) { ids.Claim = own }(ids.Claim)
+			ids.Claim = sender
+		}
+	}
+	return ids.Assign(messages)
 }
 
 // Append is to.Append, but drops the messages of a muted handler. A backend in another module can't do that by itself.

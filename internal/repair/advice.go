@@ -27,6 +27,7 @@ const (
 	IfGapHarmless    Premise = "later messages may pass this one"
 	IfGivenUp        Premise = "the intent is given up"
 	IfRemoved        Premise = "the job or consumer was removed on purpose"
+	IfMadeUp         Premise = "the lost messages were sent again, or are given up"
 	IfDataLost       Premise = "the database has lost data, and the services are stopped"
 	IfNothingLost    Premise = "the database has lost nothing"
 	IfReplayed       Premise = "the messages since the backup are replayed"

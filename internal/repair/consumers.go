@@ -9,6 +9,7 @@ import (
 	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/repair/census"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/standing"
 	"github.com/oncebox/oncebox/internal/triage"
 )
 
@@ -62,8 +63,8 @@ func (a PauseConsumer) run(ctx context.Context, st *roles.Store, dry bool) (Paus
 	if err != nil {
 		return Paused{}, err
 	}
-	pauses, err := triage.PausesOf(ctx, st, overview)
-	if err != nil {
+	facts := triage.Facts{Whole: overview}
+	if err := cmp.Or(facts.FindStandings(ctx, st), facts.FindPauses(ctx, st)); err != nil {
 		return Paused{}, err
 	}
 	signed, err := lifecycle.ContractOf(ctx, st.Lifecycle, a.Consumer)
@@ -79,9 +80,9 @@ func (a PauseConsumer) run(ctx context.Context, st *roles.Store, dry bool) (Paus
 	if err != nil {
 		return Paused{}, err
 	}
-	pause, ok := pauses[a.Consumer]
+	pause, ok := facts.Pauses[a.Consumer]
 	if changed || !ok {
-		pause = triage.PauseOf(a.Consumer, signed, overview, overview.Now)
+		pause = facts.PauseOf(a.Consumer, signed, overview.Now)
 	}
 	return Paused{Pause: pause, Changed: changed, Now: overview.Now}, nil
 }
@@ -118,6 +119,37 @@ func (a ResumeConsumer) run(ctx context.Context, st *roles.Store, dry bool) (boo
 		return changed, err
 	}
 	return false, refuseOther(ctx, st, a.Consumer)
+}
+
+// AcknowledgeLoss declares that an operator has dealt with the messages that a broker has deleted unread.
+type AcknowledgeLoss struct {
+	Order
+	Consumer string
+}
+
+// Arguments implements [Action].
+func (a AcknowledgeLoss) Arguments() []string {
+	return []string{"consumers", "acknowledge", a.Consumer}
+}
+
+// Plan returns the consumer's loss, which may be none. A name that is not a consumer's is a [RefusedError].
+func (a AcknowledgeLoss) Plan(ctx context.Context, st *roles.Store) (standing.Loss, error) {
+	all, err := ListConsumers{}.Find(ctx, st)
+	if err != nil {
+		return standing.Loss{}, err
+	}
+	if own := all.Consumers[a.Consumer]; own != nil {
+		return own.Standing.Loss, nil
+	}
+	return standing.Loss{}, mistaken(remarkf("there is no such consumer; `%v` lists them", ListConsumers{}))
+}
+
+// Do ends the loss, and returns it. Its errors are those of Plan, and the store's.
+func (a AcknowledgeLoss) Do(ctx context.Context, st *roles.Store) (standing.Loss, error) {
+	if loss, err := a.Plan(ctx, st); err != nil || !loss.Exists() {
+		return loss, err
+	}
+	return standing.Acknowledge(ctx, st, a.Consumer, a.Who, a.Why)
 }
 
 // refuseOther returns nil for the name of a consumer. It does not echo an unknown name, which may be a key.

@@ -3,6 +3,8 @@ package repair
 import (
 	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/deadline"
@@ -111,8 +113,11 @@ type RestoreEnded struct {
 // Replay says how far a consumer has come.
 type Replay struct {
 	Consumer string
-	// Reached is the time of the consumer's latest message, and Seen when a process has reported that.
+	// Reached is the time up to which it has finished its messages, or zero if that is unknown. Seen is when a process has found that out.
+	// Where the broker does not tell, Reached is the time of its latest message.
 	Reached, Seen time.Time
+	// Unread is nil if nobody knows.
+	Unread *int64
 }
 
 // Plan returns how far the replay has come, or [whole.ErrNotOpen].
@@ -136,13 +141,40 @@ func (EndRestore) Plan(ctx context.Context, st *roles.Store) (RestoreEnded, erro
 		return RestoreEnded{}, err
 	}
 	ended := RestoreEnded{Began: restore.Until, Delayed: state.Delayed}
-	overview, err := st.Watched.Overview(ctx)
-	for _, one := range overview.Consumers {
+	if facts.Whole, err = st.Watched.Overview(ctx); err != nil {
+		return ended, err
+	}
+	if facts.Reports, err = triage.ReportsOf(ctx, st, "", store.ReportsCurrent); err != nil {
+		return ended, err
+	}
+	err = facts.FindStandings(ctx, st)
+	ended.Replays = replaysIn(facts)
+	return ended, err
+}
+
+// replaysIn returns those of all consumers, by name. A fact from the backup says nothing about the replay.
+func replaysIn(facts triage.Facts) []Replay {
+	all := make(map[string]Replay)
+	for _, one := range facts.Whole.Consumers {
 		if !one.Shadow && !one.SeenAt.IsZero() {
-			ended.Replays = append(ended.Replays, Replay{Consumer: one.Name, Reached: one.SeenAt.Add(-one.Behind), Seen: one.SeenAt})
+			all[one.Name] = Replay{Consumer: one.Name, Reached: one.SeenAt.Add(-one.Behind), Seen: one.SeenAt}
 		}
 	}
-	return ended, err
+	for name, fact := range facts.Standings {
+		one := all[name]
+		switch one.Consumer = name; {
+		case fact.At.IsZero():
+			continue
+		case fact.At.Before(facts.Restore.Until):
+			one.Reached, one.Seen = time.Time{}, time.Time{}
+		case fact.Finished.IsZero():
+			one.Unread = fact.UnreadAt(facts.Whole.Now)
+		default:
+			one.Reached, one.Seen, one.Unread = fact.Finished, fact.At, fact.UnreadAt(facts.Whole.Now)
+		}
+		all[name] = one
+	}
+	return slices.SortedFunc(maps.Values(all), func(a, b Replay) int { return cmp.Compare(a.Consumer, b.Consumer) })
 }
 
 // Do lets all that was held go on. It returns the errors of Plan.

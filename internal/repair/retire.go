@@ -212,6 +212,9 @@ func (r *Retirement) findLosses() (lines []string) {
 	for _, g := range r.Groups {
 		lines = append(lines, fmt.Sprintf("group %q of %s, with %s", g.Name, g.Stream, count(g.Unread, "unread row")))
 	}
+	if own := r.Consumer; own != nil && len(r.Groups) == 0 && own.Standing.Unread != nil && !own.Standing.IsIdle() {
+		lines = append(lines, plural.Counted(*own.Standing.Unread, "unread message")+" at the broker, and all that came after it had stopped")
+	}
 	if own := r.Consumer; own != nil && !own.PausedAt.IsZero() {
 		lines = append(lines, "its pause")
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/standing"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -27,6 +28,8 @@ type Facts struct {
 	Interrupted map[string]bool
 	// Restore is the last restore of the store.
 	Restore whole.State
+	// Standings say where the consumers of services stand in their topics.
+	Standings standing.Facts
 	// Pauses has the consumers that are paused.
 	Pauses Pauses
 	// Reports are sorted newest first, and include [store.ReportsCurrent].
@@ -67,7 +70,7 @@ func Gather(ctx context.Context, st *roles.Store, reports store.ReportSet) (f Fa
 // Complete reads the other facts, once Whole, Outbox and Reports are set.
 func (f *Facts) Complete(ctx context.Context, st *roles.Store) error {
 	for _, find := range []func(context.Context, *roles.Store) error{
-		f.FindStale, f.FindStreams, f.FindSagaLetters, f.FindInterrupted, f.CountBlocked, f.FindRestore, f.FindCalls, f.FindPauses,
+		f.FindStale, f.FindStreams, f.FindSagaLetters, f.FindInterrupted, f.CountBlocked, f.FindRestore, f.FindCalls, f.FindStandings, f.FindPauses,
 	} {
 		if err := find(ctx, st); err != nil {
 			return err

@@ -1,5 +1,5 @@
 // Package triage holds the diagnostics that the service, the metrics, the command and the console share: the rules of what
-// needs an operator (rules.go), what they are applied to (facts.go), and how (needs.go, deferrals.go, sagas.go, jobs.go, pauses.go and restore.go);
+// needs an operator (rules.go), what they are applied to (facts.go), and how (needs.go, deferrals.go, sagas.go, jobs.go, pauses.go, standing.go and restore.go);
 // the causes of dead letters (causes.go), errors without their data (pattern.go), the forecasts and
 // results of redrives (prospects.go), the history of an intent (story.go), and commands as they are suggested (shell.go).
 // Package repair says what to do about them.
@@ -56,7 +56,7 @@ func (k Kind) counted(whose string, count int64, since time.Time) []Need {
 // Needs applies the rules, and returns what they find in their order.
 func (f Facts) Needs() []Need {
 	now := f.Whole.Now
-	needs := slices.Concat(f.ofConsumers(), f.ofBrakes(), f.ofClocks(), f.ofOutbox(), f.ofSweeps(), f.ofStale(), f.ofStreams(),
+	needs := slices.Concat(f.ofConsumers(), f.ofStandings(), f.ofBrakes(), f.ofClocks(), f.ofOutbox(), f.ofSweeps(), f.ofStale(), f.ofStreams(),
 		OfDeferrals(now, f.Pauses.Excuse(f.Deferrals)...), f.ofPauses(), f.ofJobs(), f.ofRestore())
 	if open := f.Whole.OldestTransaction; LongTransaction.exceeded(open) {
 		needs = append(needs, LongTransaction.state("database", now.Add(-open), Age(open)))
@@ -67,13 +67,6 @@ func (f Facts) Needs() []Need {
 	return needs
 }
 
-// longIdle is how long after its last message a consumer has either caught up or is down. Its last reported lag is
-// then meaningless.
-const longIdle = 5 * time.Minute
-
-// Lags reports whether a consumer needs attention, given its last reported lag and the age of that report.
-func Lags(behind, seenAgo time.Duration) bool { return Lagging.exceeded(behind) && seenAgo < longIdle }
-
 func (f Facts) ofConsumers() (needs []Need) {
 	for _, one := range f.Whole.Consumers {
 		if !one.Shadow && !f.Interrupted[one.Name] {
@@ -83,9 +76,6 @@ func (f Facts) ofConsumers() (needs []Need) {
 		needs = append(needs, f.ofLetters(one)...)
 		if UntakenSagas.exceeded(f.Whole.Now.Sub(one.DueAt)) {
 			needs = append(needs, UntakenSagas.counted(one.Name, one.Due, one.DueAt)...)
-		}
-		if Lags(one.Behind, f.Whole.Now.Sub(one.SeenAt)) && !IsRetired(f.Reports, one.Name) && !f.Pauses.Has(one.Name) {
-			needs = append(needs, Lagging.state(one.Name, time.Time{}, Age(one.Behind)))
 		}
 	}
 	return needs

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
@@ -24,13 +25,20 @@ type Pause struct {
 	open []store.RecordState
 }
 
-// PauseOf describes a pause that begins at since.
-func PauseOf(consumer string, signed *contract.Contract, whole store.Overview, since time.Time) Pause {
+// PauseOf describes a pause that begins at since. It needs Whole and Standings.
+func (f Facts) PauseOf(consumer string, signed *contract.Contract, since time.Time) Pause {
 	p := Pause{Since: since, Oldest: since}
 	if last := signed.Last(); last != nil {
 		p.last = *last
 	}
-	for _, one := range whole.Consumers {
+	if fact := f.Standings[consumer]; !fact.At.IsZero() && fact.Backlog != (horizon.Backlog{}) {
+		p.last.Backlog = fact.Backlog
+	}
+	if oldest, known := f.oldestUnread(consumer); known {
+		p.Oldest = oldest
+		return p
+	}
+	for _, one := range f.Whole.Consumers {
 		if one.Name == consumer && !one.Shadow {
 			p.Oldest = since.Add(-max(one.Behind, 0))
 		}
@@ -50,16 +58,18 @@ func (p Pause) DropsAt() time.Time {
 func (p Pause) Limit() string { return p.last.Backlog.Limit }
 
 // Outlook says when the broker drops unread messages.
-func (p Pause) Outlook(now time.Time) string {
+func (p Pause) Outlook(now time.Time) string { return outlook(p.DropsAt(), p.Limit(), now) }
+
+func outlook(at time.Time, limit string, now time.Time) string {
 	var parts []string
-	switch at := p.DropsAt(); {
+	switch {
 	case at.After(now):
 		parts = append(parts, "the broker drops unread messages in about "+Age(at.Sub(now)))
 	case !at.IsZero():
 		parts = append(parts, "the broker may be dropping unread messages already")
 	}
-	if p.Limit() != "" {
-		parts = append(parts, p.Limit()+" may drop messages at any time")
+	if limit != "" {
+		parts = append(parts, limit+" may drop messages at any time")
 	}
 	return cmp.Or(strings.Join(parts, ", and "), "no limit is known by which the broker drops unread messages")
 }
@@ -67,8 +77,12 @@ func (p Pause) Outlook(now time.Time) string {
 // Pauses are those of a store, by the names of their consumers.
 type Pauses map[string]Pause
 
-// PausesOf takes one read, and another for each pause.
+// PausesOf takes one read, and another for each pause. It only estimates their Oldest; see [Facts.FindPauses].
 func PausesOf(ctx context.Context, st *roles.Store, whole store.Overview) (Pauses, error) {
+	return Facts{Whole: whole}.readPauses(ctx, st)
+}
+
+func (f Facts) readPauses(ctx context.Context, st *roles.Store) (Pauses, error) {
 	state, err := lifecycle.Load(ctx, st)
 	if err != nil {
 		return nil, err
@@ -79,7 +93,7 @@ func PausesOf(ctx context.Context, st *roles.Store, whole store.Overview) (Pause
 		if err != nil {
 			return nil, err
 		}
-		all[name] = PauseOf(name, signed, whole, since)
+		all[name] = f.PauseOf(name, signed, since)
 	}
 	return all, nil
 }
@@ -111,9 +125,9 @@ func (all Pauses) Excuse(deferrals []store.Deferrals) []store.Deferrals {
 // mostOpen is the largest page of [store.RecordLister].ListRecords.
 const mostOpen = 1000
 
-// FindPauses sets Pauses, once Whole is set.
+// FindPauses sets Pauses, once Whole and Standings are set.
 func (f *Facts) FindPauses(ctx context.Context, st *roles.Store) (err error) {
-	if f.Pauses, err = PausesOf(ctx, st, f.Whole); err != nil {
+	if f.Pauses, err = f.readPauses(ctx, st); err != nil {
 		return err
 	}
 	lister := st.RecordLister
@@ -136,6 +150,8 @@ func (f Facts) ofPauses() (needs []Need) {
 		switch at := one.DropsAt(); {
 		case !at.IsZero() && isHalfOver(one.Oldest, at, now):
 			needs = append(needs, PauseDrops.state(name, one.Oldest, one.Outlook(now)))
+		case isHalfFull(f.Standings[name]):
+			needs = append(needs, PauseDrops.state(name, one.Since, fullness(f.Standings[name])))
 		case !at.IsZero(), one.Limit() != "":
 			paused.What += "; " + one.Outlook(now)
 		}

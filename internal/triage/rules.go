@@ -12,6 +12,8 @@ type Kind string
 const (
 	UnknownOutcomes Kind = "unknown_outcomes"
 	LateEffects     Kind = "late_effects"
+	LostMessages    Kind = "messages_lost"
+	BacklogDrops    Kind = "backlog_retention"
 	GoneBack        Kind = "gone_back"
 	OpenRestore     Kind = "restore_open"
 	PauseIgnored    Kind = "pause_ignored"
@@ -67,9 +69,10 @@ const Silent = 3 * time.Minute
 
 // The alerts that read the gauge of the rules. The others compare a measure with the rule's threshold.
 const (
-	jobAlert      = "OnceboxJobNotRunning"
-	generalAlert  = "OnceboxNeedsOperator"
-	goneBackAlert = "OnceboxDatabaseGoneBack"
+	jobAlert       = "OnceboxJobNotRunning"
+	generalAlert   = "OnceboxNeedsOperator"
+	retentionAlert = "OnceboxRetentionNear"
+	goneBackAlert  = "OnceboxDatabaseGoneBack"
 )
 
 // Rules are all rules, starting with what may cost money. docs/operations.md lists them.
@@ -79,6 +82,12 @@ var Rules = []Rule{{
 }, {
 	Kind: LateEffects, Noun: "steps that took effect after their undoing", one: "step that took effect after its undoing", Urgent: true,
 	Alert: "OnceboxEffectAfterUndoing", Runbook: "effects-after-undoing",
+}, {
+	Kind: LostMessages, says: "%s", Urgent: true,
+	Alert: "OnceboxMessagesLost", Runbook: "lost-messages",
+}, {
+	Kind: BacklogDrops, says: "its backlog is past half of the retention: %s", Urgent: true,
+	Alert: retentionAlert, Runbook: "lost-messages",
 }, {
 	Kind: GoneBack, says: "seems to have gone back, and no restore was begun: %s", Urgent: true,
 	Alert: goneBackAlert, Runbook: "restores",
@@ -93,7 +102,7 @@ var Rules = []Rule{{
 	Alert: generalAlert, Runbook: "pauses",
 }, {
 	Kind: PauseDrops, says: "its backlog is past half of the retention: %s", Urgent: true,
-	Alert: generalAlert, Runbook: "pauses",
+	Alert: retentionAlert, Runbook: "lost-messages",
 }, {
 	Kind: Paused, says: "is paused",
 	Alert: generalAlert, Runbook: "pauses",

@@ -68,7 +68,7 @@ func (s *Store) Append(ctx context.Context, messages ...store.Message) error {
 		return err
 	}
 	return tx.use(func() {
-		for _, one := range tx.ids.Assign(messages) {
+		for _, one := range rebuild.Assign(ctx, &tx.ids, messages) {
 			one.Headers, one.Payload = maps.Clone(one.Headers), bytes.Clone(one.Payload)
 			tx.sent = append(tx.sent, one)
 		}

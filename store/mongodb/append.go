@@ -91,7 +91,7 @@ func (s *Store) Append(ctx context.Context, messages ...store.Message) error {
 		}
 	}
 	h.mu.Lock()
-	messages = h.ids.Assign(messages)
+	messages = rebuild.Assign(ctx, &h.ids, messages)
 	for _, one := range messages {
 		if one.LockKey || s.isOrdered(one) {
 			h.keys = append(h.keys, one.Key)

@@ -245,7 +245,7 @@ func (s *SQLStore) Append(ctx context.Context, messages ...store.Message) error 
 	if err := tx.stillOpen(ctx); err != nil {
 		return err
 	}
-	added := tx.outgoing.ids.Assign(messages)
+	added := rebuild.Assign(ctx, &tx.outgoing.ids, messages)
 	tx.outgoing.sent = tx.outgoing.sent || len(added) > 0
 	return tx.mustHaveRun(tx.roles.asStore(ctx, tx, func() error { return s.appendNow(ctx, tx.Tx, added) }))
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/relay"
@@ -30,7 +31,7 @@ type outgoing struct {
 func (t *managedTx) append(ctx context.Context, l *ledger, messages []store.Message) error {
 	root := t.root()
 	return root.must(func() error {
-		added := root.outgoing.ids.Assign(messages)
+		added := rebuild.Assign(ctx, &root.outgoing.ids, messages)
 		if err := l.encrypt(added); err != nil {
 			return err
 		}

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
@@ -43,14 +44,14 @@ func TestTopics_KnowOfDeletedRowsWithoutSequenceOrStatistics(t *testing.T) {
 CREATE TABLE {schema}.watermill_orders (
   "offset" bigserial, uuid text, created_at timestamptz, payload bytea, metadata json, transaction_id xid8, PRIMARY KEY (transaction_id, "offset"));
 GRANT SELECT ON {schema}.watermill_orders TO {group}`, nil)).(horizon.Log)
-		lost, err := log.Lost(t.Context(), "orders")
+		lost, err := log.Lost(t.Context(), "orders", time.Time{})
 		require.NoError(t, err)
 		require.Empty(t, lost)
 
 		_, err = db.Pool.Exec(t.Context(), withNames(db,
 			`SET track_counts = off; INSERT INTO {schema}.watermill_orders (transaction_id) VALUES ('1');`+emptying+` {schema}.watermill_orders`))
 		require.NoError(t, err)
-		lost, err = log.Lost(t.Context(), "orders")
+		lost, err = log.Lost(t.Context(), "orders", time.Time{})
 		require.NoError(t, err)
 		require.NotEmpty(t, lost, emptying)
 	}

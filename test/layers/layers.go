@@ -131,7 +131,7 @@ var borrowed = map[string]string{
 const ofTheService = ". broker/... internal/msgtype/... internal/contract/..."
 
 // ofTheLifecycle are the parts of pauses, start points and rebuilds.
-const ofTheLifecycle = "internal/lifecycle internal/rebuild internal/contract/deployment internal/engine/feedback internal/engine/lineage.go"
+const ofTheLifecycle = "internal/lifecycle internal/standing internal/rebuild internal/contract/deployment internal/engine/feedback internal/engine/lineage.go"
 
 // writtenFor are the tests that stand elsewhere than the packages or files that they are about. A change to those runs
 // them in full.

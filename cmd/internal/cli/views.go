@@ -67,3 +67,14 @@ type SweepStateView struct {
 func ViewOfSweep(one store.SweepState, now time.Time) SweepStateView {
 	return SweepStateView{one.Part, Instant(one.DoneAt), Since(now, one.DoneAt), one.Removed}
 }
+
+// Unknown is the cell for what nobody knows. A dash would pass for nothing.
+const Unknown = "unknown"
+
+// OrUnknown returns the cell for a count that may be unknown.
+func OrUnknown(count *int64) any {
+	if count == nil {
+		return Unknown
+	}
+	return *count
+}

@@ -1,4 +1,5 @@
-// Package consumers is `oncebox consumers`. list.go prints the census, pause.go pauses and resumes a consumer, and retire.go ends one.
+// Package consumers is `oncebox consumers`. list.go prints the census, position.go shows positions and losses, pause.go pauses and
+// resumes a consumer, and retire.go ends one.
 package consumers
 
 import (
@@ -32,6 +33,7 @@ type consumerView struct {
 	Deferred    int64            `json:"deferred"`
 	Deployments []deploymentView `json:"deployments"`
 	Groups      []groupView      `json:"groups"`
+	Position    *positionView    `json:"position,omitempty"`
 }
 
 type deploymentView struct {
@@ -61,10 +63,12 @@ func Command() *cobra.Command {
 			"A consumer is running, paused, stopped, retired, or silent: no sign of life for 5 minutes. A service\n" +
 			"gives one every minute. A consumer on a router of your own may give one only with a message, and has\n" +
 			"no deployments. READING is lenient if a consumer keeps the rules of release a31056e4.\n\n" +
+			"A service asks the broker where each consumer stands: every 15 seconds, or once a minute while\n" +
+			"nothing is unread. Without a process, UNREAD is unknown.\n\n" +
 			"A group is former if its consumer has another Group now.",
 	}
 	command.Flags().BoolVar(&withDeployments, "deployments", false, "also list each deployment, as --json does")
-	command.AddCommand(pauseCommand(), resumeCommand(), retireCommand())
+	command.AddCommand(pauseCommand(), resumeCommand(), acknowledgeCommand(), retireCommand())
 	return cli.Reads(command, func(ctx context.Context, s *cli.Session, _ store.Watched, _ []string) error {
 		all, err := repair.ListConsumers{}.Find(ctx, s.Roles())
 		if err != nil {
@@ -75,6 +79,9 @@ func Command() *cobra.Command {
 		}
 		views := viewsOf(all)
 		parts := []any{consumerTable(views, all.Now)}
+		if positions := positionTable(views, all.Now); positions != nil {
+			parts = append(parts, "", positions)
+		}
 		if withDeployments {
 			parts = append(parts, "", deploymentTable(views, all.Now))
 		}
@@ -100,6 +107,7 @@ func viewOf(c *census.Consumer, now time.Time) consumerView {
 	view := consumerView{
 		Consumer: c.Name, State: c.State(now), SeenAt: cli.Instant(c.Seen()), Letters: c.Letters, Deferred: c.Deferred,
 		Reading: string(c.Contract.Reading), Deployments: []deploymentView{}, Groups: groupViews(c.Groups, now), PausedAt: cli.Instant(c.PausedAt),
+		Position: positionOf(c.Standing, now),
 	}
 	if view.State == census.Retired {
 		view.RetiredAt = cli.Instant(c.Contract.Retired)

@@ -59,9 +59,10 @@ func printRestore(s *cli.Session, said string) error {
 
 type replayView struct {
 	Consumer string `json:"consumer"`
-	// Reached is the age of its latest message, as a time, and Seen when it said so.
+	// These are as in [repair.Replay].
 	Reached cli.Instant `json:"reached"`
 	Seen    cli.Instant `json:"seen"`
+	Unread  *int64      `json:"unread"`
 }
 
 func endRestoreCommand() *cobra.Command {
@@ -69,7 +70,7 @@ func endRestoreCommand() *cobra.Command {
 		Use: "end", Short: "Declare that the replay has caught up, and let all that was held go on", Args: cli.NoArguments,
 		Long: "Declare that the replay has caught up, and let all that was held go on.\n\n" +
 			"Work that does not show its age counts as new from now on, so wait for the last retries of clients and senders.\n" +
-			"--dry-run shows how far each consumer has come. A process reports that once a minute.\n\n" +
+			"--dry-run shows how far each consumer has come. Its processes ask the broker every 15 s until nothing is unread.\n\n" +
 			"If a service has said that the database seems to have gone back, this declares that nothing was lost.",
 	}
 	return cli.Changes(command, func(ctx context.Context, s *cli.Session, _ restoringStore, o cli.Order, _ []string) error {
@@ -88,10 +89,10 @@ func endRestoreCommand() *cobra.Command {
 			Delayed   int64        `json:"delayed"`
 			Consumers []replayView `json:"consumers"`
 		}{cli.Instant(ended.Began), !o.Dry, ended.Delayed, []replayView{}}
-		rows := cli.Table{{"CONSUMER", "REPLAYED UP TO", "REPORTED"}}
+		rows := cli.Table{{"CONSUMER", "REPLAYED UP TO", "REPORTED", "UNREAD"}}
 		for _, one := range ended.Replays {
-			at := replayView{one.Consumer, cli.Instant(one.Reached), cli.Instant(one.Seen)}
-			view.Consumers, rows = append(view.Consumers, at), append(rows, []any{at.Consumer, at.Reached, at.Seen})
+			at := replayView{one.Consumer, cli.Instant(one.Reached), cli.Instant(one.Seen), one.Unread}
+			view.Consumers, rows = append(view.Consumers, at), append(rows, []any{at.Consumer, at.Reached, at.Seen, cli.OrUnknown(at.Unread)})
 		}
 		if o.Dry {
 			return s.Print(view, rows, fmt.Sprintf("the restore of %v would end; %s", view.Began, cli.Agreeing(int(view.Delayed), "delayed message is held", "delayed messages are held")))

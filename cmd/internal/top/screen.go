@@ -105,6 +105,9 @@ func (v View) text() string {
 			name += " (paused)"
 		}
 		row := []any{mark, name, one.Claims, one.Behind, one.SeenAgo, one.Processing, one.Stuck, one.Unresolved, one.Letters}
+		if one.unwatched {
+			row[3] = cli.Unknown
+		}
 		if sagas {
 			row = append(row, one.Sagas, one.Parked)
 		}

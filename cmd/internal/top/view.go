@@ -45,6 +45,11 @@ type topConsumerView struct {
 	Letters    int64     `json:"dead_letters"`
 	Sagas      int64     `json:"sagas"`
 	Parked     int64     `json:"sagas_parked"`
+	// Unread is missing if nobody knows.
+	Unread *int64 `json:"unread,omitempty"`
+
+	// lags means that its lag needs attention, and unwatched that no process of its service asks the broker.
+	lags, unwatched bool
 }
 
 // waiting is how many things of the consumer need an operator.
@@ -53,7 +58,7 @@ func (c topConsumerView) waiting() int64 {
 	if !c.Observes {
 		count += c.Stuck + c.Unresolved
 	}
-	if c.Paused || triage.Lags(time.Duration(c.Behind), time.Duration(c.SeenAgo)) {
+	if c.Paused || c.lags {
 		count++
 	}
 	return count
@@ -103,7 +108,10 @@ func (w *watch) view(now look) View {
 	w.last = &whole
 	rates := w.reported(now)
 	for _, one := range whole.Consumers {
+		fact := now.Standings[one.Name]
+		lag, known := now.LagOf(one.Name)
 		view.Consumers = append(view.Consumers, topConsumerView{
+			Unread: fact.UnreadAt(whole.Now), lags: known && lag > triage.Lagging.Rule().After, unwatched: !fact.At.IsZero() && !known && fact.UnreadAt(whole.Now) == nil,
 			Name: one.Name, Observes: one.Shadow, Claims: rates[processOf{consumer: one.Name, shadow: one.Shadow}],
 			Behind: cli.Age(one.Behind), SeenAgo: cli.Since(whole.Now, one.SeenAt), Processing: one.Processing, Stuck: one.Stuck,
 			Unresolved: one.Unresolved, Letters: one.Letters, Sagas: one.Sagas, Parked: one.Parked, Paused: !one.Shadow && now.Pauses.Has(one.Name),

@@ -47,3 +47,14 @@ func (l *Log) Fault(kind, text string, err error, fields watermill.LogFields) {
 		l.Error(text, err, fields)
 	}
 }
+
+// Warn logs what needs nobody, and should not happen often. Watermill's loggers have no such level, and get it as Info.
+func (l *Log) Warn(text string, fields watermill.LogFields) {
+	if to, ok := l.LoggerAdapter.(interface {
+		Warn(text string, fields watermill.LogFields)
+	}); ok {
+		to.Warn(text, fields)
+	} else {
+		l.Info(text, fields)
+	}
+}

@@ -23,6 +23,8 @@ type contracts struct {
 	byName    map[string]*contract.Contract
 	revisions map[string]int64
 	outsets   map[string]*outset
+	// records are the rows that belong to no contract.
+	records []store.Contract
 	// knowsBroker means that a service has recorded the broker of the outbox.
 	knowsBroker bool
 	// reports has the last of each consumer, and observers the last in observe mode, if reports were read.
@@ -67,6 +69,7 @@ func (all *contracts) decode(rows []store.Contract) error {
 		return fmt.Errorf("%s: its stored contract is damaged: %w", mistake.Consumer(row.Consumer), err)
 	}
 	consumers, records := note.Split(rows)
+	all.records = records
 	for _, row := range consumers {
 		if err := json.Unmarshal(row.Terms, all.of(row.Consumer)); err != nil {
 			return damaged(row, err)

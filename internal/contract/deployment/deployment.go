@@ -1,7 +1,8 @@
 // Package deployment holds a running service to the contracts of its consumers, which outlive it. Package contract has the rules.
 //
 // A service calls [Deployment.Check] before it builds its consumers, and [Deployment.Begin] and [Deployment.SignAll] before their first message.
-// While it runs, [Deployment.Follow] obeys pauses, [Deployment.Renew] gives signs of life, and its dispatchers learn what other deployments handle.
+// While it runs, [Deployment.Follow] obeys pauses, [Deployment.Renew] gives signs of life, [Deployment.KeepPositions] asks the
+// broker where its consumers stand, and its dispatchers learn what other deployments handle.
 package deployment
 
 import (
@@ -36,10 +37,11 @@ type Deployment struct {
 	Firsts <-chan struct{}
 	Logger *slog.Logger
 
-	peers   peers
-	follows bool  // pauses and rebuilds
-	obeyed  int64 // their last revision
-	faults  logs.Tally
+	peers     peers
+	positions positions
+	follows   bool  // pauses and rebuilds
+	obeyed    int64 // their last revision
+	faults    logs.Tally
 }
 
 // Consumer is a consumer as this process runs it.
@@ -63,10 +65,13 @@ type Consumer struct {
 	// Outset is how it is to begin if it is new. Position is where its group does, once that is decided.
 	Outset   Outset
 	Position horizon.Position
+	// Skips is the stored StartAt, or zero. It skips the messages that are stamped earlier, wherever they lie.
+	Skips time.Time
 	// Gate and Lineage are for its subscriber and its engine. Gate is required.
 	Gate    *feedback.Gate
 	Lineage atomic.Pointer[rebuild.Lineage]
 
+	outset  *outset // nil if it has stored none
 	backlog horizon.Backlog
 	began   contract.Reading // the rules under which it began, once it has signed
 }

@@ -47,13 +47,15 @@ func (r *Deployment) obey(ctx context.Context, state lifecycle.State) {
 	r.obeyed = state.Revision
 	for _, one := range r.Consumers {
 		if !one.Observes {
-			one.Lineage.Store(state.LineageOf(one.Name))
+			one.Lineage.Store(one.lineageIn(state))
 		}
-		switch since, paused := state.Paused[one.Name]; {
-		case !one.Gate.Set(paused):
-		case paused:
+		since, paused := state.Paused[one.Name]
+		if !one.Gate.Set(paused) {
+			continue
+		}
+		if r.positions.lookSoon(); paused {
 			one.Logger.WarnContext(ctx, "consumer is paused: its messages wait", "consumer", one.Name, "since", since, "next", repair.Name(repair.ResumeConsumer{}))
-		default:
+		} else {
 			one.Logger.InfoContext(ctx, "consumer is resumed", "consumer", one.Name)
 		}
 	}

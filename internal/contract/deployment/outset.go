@@ -54,6 +54,8 @@ type outset struct {
 	Decided time.Time `json:"decided"`
 	// Lineage is nil unless it is a rebuild.
 	Lineage *rebuild.Lineage `json:"lineage,omitempty"`
+	// Sender is as in [rebuild.Lineage]. It is kept here, since release d158059e would drop it from the state of package lifecycle.
+	Sender string `json:"sender,omitempty"`
 }
 
 // Begin sets the Position, Gate and Lineage of each consumer. Call it before SignAll. connection is that of the broker, or nil if nothing
@@ -62,6 +64,14 @@ func (r *Deployment) Begin(ctx context.Context, connection any) error {
 	if len(r.Consumers) == 0 {
 		return nil
 	}
+	err := r.begin(ctx, connection)
+	if err == nil {
+		r.beginLooking(ctx, connection)
+	}
+	return err
+}
+
+func (r *Deployment) begin(ctx context.Context, connection any) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout+lifecycle.ObeyedWithin)
 	defer cancel()
 	all, now, err := r.settleOutsets(ctx, connection)
@@ -105,8 +115,8 @@ func (r *Deployment) settleOutsets(ctx context.Context, connection any) (all con
 				all.outsets[one.Name], err = fresh.outsets[one.Name], nil
 			}
 		}
-		if stored := all.outsets[one.Name]; stored != nil && stored.isIn(one.Terms) {
-			one.Position = stored.Position
+		if one.outset = all.outsets[one.Name]; one.outset != nil && one.outset.isIn(one.Terms) {
+			one.Position, one.Skips = one.outset.Position, one.outset.startAt()
 		}
 		wrong = append(wrong, mistake.Within(mistake.Consumer(one.Name), mistake.Within(one.Outset.Setting(), err)))
 	}
@@ -165,6 +175,15 @@ func (r *Deployment) decideOutset(ctx context.Context, all contracts, d *Consume
 		d.Logger.InfoContext(ctx, "new consumer has stored where it begins", "consumer", d.Name, "from", made.fromText(), "rebuilds", cmp.Or(asked.Rebuilds, "nothing"))
 	}
 	return nil
+}
+
+// startAt returns the StartAt that has decided it, or zero. With StartNow only the position counts: an open transaction has earlier
+// timestamps, and so may a producer whose clock is behind.
+func (o *outset) startAt() time.Time {
+	if o.From.Equal(o.Decided) {
+		return time.Time{}
+	}
+	return o.From.Truncate(time.Millisecond) // as Kafka's timestamps are
 }
 
 func (o *outset) isIn(terms contract.Terms) bool {

@@ -10,12 +10,11 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/rebuild"
-	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/internal/standing"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/store"
 )
@@ -35,7 +34,8 @@ func (r *Deployment) planRebuild(ctx context.Context, all contracts, d *Consumer
 	if err := mayRebuild(earlier, d, made.Decided); err != nil {
 		return mistake.Within(mistake.Consumer(name), err)
 	}
-	switch lost, err := log.Lost(ctx, made.Topic); {
+	lost, finished, err := findBeginning(ctx, all, name, log, made.Topic)
+	switch {
 	case err != nil:
 		return err
 	case lost != "" && d.Outset.StartAt.IsZero():
@@ -45,8 +45,7 @@ func (r *Deployment) planRebuild(ctx context.Context, all contracts, d *Consumer
 	case d.Outset.StartAt.IsZero():
 		made.Position = horizon.Position{}
 	}
-	var err error
-	if made.Lineage, err = r.lineageAfter(ctx, all, name); err != nil {
+	if made.Lineage, err = r.lineageAfter(ctx, all, name, d.Terms, finished); err != nil {
 		return mistake.Within("database", err)
 	}
 	if last := earlier.Last(); last != nil && !findsClaims(last.Terms, d.Terms) {
@@ -55,8 +54,41 @@ func (r *Deployment) planRebuild(ctx context.Context, all contracts, d *Consumer
 				"Configure KeysMayChange: it then publishes for all messages from now on, even if the other does too", mistake.Consumer(name))
 		}
 		made.Lineage.Before = made.Decided
+	} else if made.Sender = name; d.Outset.Republish {
+		made.Sender = ""
+	} else if began := all.outsets[name]; began != nil {
+		made.Sender = cmp.Or(began.Sender, name)
 	}
 	return nil
+}
+
+// findBeginning says what shows that a topic has lost messages which the named consumer has had. finished is the time up to which that
+// has acked the topic, or zero if the broker does not tell.
+func findBeginning(ctx context.Context, all contracts, name string, log horizon.Log, topic string) (lost string, finished time.Time, err error) {
+	fact, _, err := standing.Of(name).Find(all.records)
+	if err != nil {
+		return "", finished, err
+	}
+	var had time.Time
+	if fact.Topic != topic {
+		fact = standing.Fact{}
+		if last := all.reports[name]; last.Settings.Front == "messages" && last.Settings.Topics == topic { // it reports when it gets a message
+			had = last.At.Add(time.Minute)
+		}
+	}
+	if lost, err = log.Lost(ctx, topic, had); err != nil {
+		return "", finished, err
+	}
+	if last := all.of(name).Last(); last != nil && last.Group != "" {
+		look := standing.Look{At: last.Seen}
+		if look.Standing, err = log.Standing(ctx, last.Group, topic, fact.Mark); err == nil { // a retired group may be forbidden by now
+			fact.Enter(look)
+		}
+	}
+	if fact.Remade {
+		lost = cmp.Or(lost, horizon.Remade)
+	}
+	return lost, fact.Finished, nil
 }
 
 func mayRebuild(earlier *contract.Contract, d *Consumer, now time.Time) error {
@@ -85,8 +117,9 @@ func findsClaims(then, now contract.Terms) bool {
 	return (kept == len(then.Keys) || kept == len(now.Keys)) && (kept > 0 || len(then.Keys) == len(now.Keys))
 }
 
-// lineageAfter returns that of a consumer which rebuilds the named one.
-func (r *Deployment) lineageAfter(ctx context.Context, all contracts, name string) (*rebuild.Lineage, error) {
+// lineageAfter returns that of a consumer which rebuilds the named one. That one has acked its topic up to finished, unless this is
+// zero.
+func (r *Deployment) lineageAfter(ctx context.Context, all contracts, name string, terms contract.Terms, finished time.Time) (*rebuild.Lineage, error) {
 	made := rebuild.Lineage{Root: name}
 	if began := all.outsets[name]; began != nil {
 		if began.Lineage != nil {
@@ -100,9 +133,23 @@ func (r *Deployment) lineageAfter(ctx context.Context, all contracts, name strin
 		own := whole.Consumers[i]
 		made.Retention = min(cmp.Or(made.Retention, own.Retention), own.Retention)
 		// Its group may have read messages before it had claims.
-		made.Before = restore.Later(made.Before, slices.MinFunc([]time.Time{own.Since, own.Progress}, time.Time.Compare).Add(-time.Minute))
+		made.Before = restore.Later(made.Before, slices.MinFunc([]time.Time{own.Since, cmp.Or(finished, own.Progress)}, time.Time.Compare).Add(-time.Minute))
+	}
+	for _, former := range all.of(name).Deployments { // what it has handled under other keys has no claim that the rebuild could find
+		if until := former.LastRun(); !until.IsZero() && !finished.IsZero() && !findsClaims(former.Terms, terms) {
+			made.Before = restore.Later(made.Before, slices.MinFunc([]time.Time{until, finished}, time.Time.Compare))
+		}
 	}
 	return &made, err
+}
+
+// lineageIn returns nil unless the consumer is a rebuild, or has one.
+func (c *Consumer) lineageIn(state lifecycle.State) *rebuild.Lineage {
+	found := state.LineageOf(c.Name)
+	if found != nil && c.outset != nil {
+		found.Sender = c.outset.Sender
+	}
+	return found
 }
 
 // rebuildLasts is how long even a rebuild with Republish keeps all its claims. After that its reports hold the sweeper back.
@@ -164,22 +211,4 @@ func (c *Consumer) announceRebuild(ctx context.Context, s lifecycle.State, now t
 			"next", "once it has caught up, retire the earlier consumer, and remove Rebuilds")
 	}
 	return 0
-}
-
-// TellProgress logs how much a rebuild has yet to read, until that is nothing or ctx ends. The age of its last message would not tell: on a
-// quiet topic, that one is old.
-func (c *Consumer) TellProgress(ctx context.Context, connection any) {
-	log, can := connection.(horizon.Log)
-	for pause := time.Second; can && c.Outset.Rebuilds != "" && deadline.Sleep(ctx, pause); pause = min(2*pause, askTimeout) {
-		asking, cancel := context.WithTimeout(ctx, askTimeout)
-		unread, err := log.Unread(asking, c.Terms.Group, c.Terms.Topic)
-		switch cancel(); {
-		case err != nil: // its subscriber reports an outage
-		case unread > 0:
-			c.Logger.InfoContext(ctx, "rebuild is reading", "consumer", c.Name, "unread", unread)
-		default:
-			c.Logger.InfoContext(ctx, "rebuild has caught up", "consumer", c.Name, "next", "see "+repair.Mention(repair.ListConsumers{})+" for its dead letters and deferred messages")
-			return
-		}
-	}
 }

@@ -39,6 +39,9 @@ func (r *Deployment) RenewOnce(ctx context.Context) {
 
 // SignOff says that this process has ended. If that fails, others notice its silence.
 func (r *Deployment) SignOff(ctx context.Context) {
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), noticeWithin)
+	defer cancel()
+	r.look(last, r.Apart, stopped, r.Consumers...)
 	r.amend(context.WithoutCancel(ctx), noticeWithin, func(ctx context.Context, all contracts, now time.Time) error {
 		return r.changeOwn(ctx, all, func(c *contract.Contract, w *Consumer) { c.Stop(w.Terms, now) })
 	})

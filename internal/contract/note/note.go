@@ -29,6 +29,8 @@ const (
 	Scheduled = " scheduled"
 	// Outset is followed by a consumer's name, and says where that consumer began; see package deployment.
 	Outset = " outset "
+	// Standing is followed by a consumer's name, and says where that consumer stands; see package standing.
+	Standing = " standing "
 )
 
 // subjects name the records in the error of a read.

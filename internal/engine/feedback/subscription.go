@@ -24,6 +24,9 @@ type Subscription struct {
 	Gate *Gate
 	// Position is where the group begins if the broker does not know it.
 	Position horizon.Position
+	// AtGap is called before the group passes messages that the broker has deleted, since nothing shows them afterwards. It reports whether
+	// it has recorded and logged the loss. It is nil outside a service.
+	AtGap func(context.Context) bool
 }
 
 // Watch calls read with the index of each message, in any order. unread has an entry for each message: nil, or why it was

@@ -15,6 +15,7 @@ import (
 	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/standing"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -41,6 +42,8 @@ type Consumer struct {
 	Revision int64
 	// PausedAt is zero unless it is paused.
 	PausedAt time.Time
+	// Standing is where it stands in its topic, if a service has asked the broker.
+	Standing standing.Fact
 	// Report is its last, if it has any, and tended the last sign of a retrier.
 	Report store.Reported
 	tended time.Time
@@ -59,7 +62,7 @@ type Group struct {
 // Take reads the census of a store, which needs the role Watched. A damaged contract is an error.
 func Take(ctx context.Context, st *roles.Store) (*Census, error) {
 	c := &Census{Consumers: make(map[string]*Consumer), Others: make(map[string]string)}
-	for _, read := range []func(context.Context, *roles.Store) error{c.readContracts, c.readPauses, c.readReports, c.readDeferred, c.readOverview, c.readGroups} {
+	for _, read := range []func(context.Context, *roles.Store) error{c.readContracts, c.readPauses, c.readStandings, c.readReports, c.readDeferred, c.readOverview, c.readGroups} {
 		if err := read(ctx, st); err != nil {
 			return nil, err
 		}
@@ -102,6 +105,14 @@ func (c *Census) readPauses(ctx context.Context, st *roles.Store) error {
 	state, err := lifecycle.Load(ctx, st)
 	for name, since := range state.Paused {
 		c.of(name).PausedAt = since
+	}
+	return err
+}
+
+func (c *Census) readStandings(ctx context.Context, st *roles.Store) error {
+	facts, err := standing.Load(ctx, st)
+	for name, fact := range facts {
+		c.of(name).Standing = fact
 	}
 	return err
 }
@@ -163,7 +174,7 @@ func (c *Census) readOverview(ctx context.Context, st *roles.Store) error {
 	}
 	maps.DeleteFunc(c.Consumers, func(name string, own *Consumer) bool { // sagas and jobs may have a contract, without a deployment
 		isBare := own.Contract.Last() == nil && own.Contract.Retired.IsZero() && own.Seen().IsZero()
-		return isBare && (c.Others[name] != "" || own.Letters+own.Deferred == 0)
+		return isBare && (c.Others[name] != "" || own.Letters+own.Deferred == 0) && own.Standing.At.IsZero() && !own.Standing.Loss.Exists()
 	})
 	for _, own := range c.Consumers {
 		if own.Deferred < store.MaxCount {
@@ -224,11 +235,7 @@ func later(a, b time.Time) time.Time {
 
 // Seen returns its last sign of life, or zero.
 func (c *Consumer) Seen() time.Time {
-	seen := later(c.Report.At, c.tended)
-	for _, d := range c.Contract.Deployments {
-		seen = later(seen, d.Seen)
-	}
-	return seen
+	return later(later(c.Report.At, c.tended), c.Contract.Seen())
 }
 
 // hasSigns reports whether a deployment is up, or there was a sign of life lately which was not the end of a process.

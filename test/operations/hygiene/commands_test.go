@@ -57,7 +57,7 @@ func (f found) lines(export string) []line {
 		{"saga retry --why mended " + f.saga, ""}, {"saga turn-back --why wrong " + f.saga, ""}, {"saga mark-done --why done " + f.saga, ""},
 		{"deferred retry --why mended --consumer shipping", ""}, {"jobs retire --why gone billing", ""}, {"jobs run --why now billing", ""},
 		{"consumers --deployments", ""}, {"consumers pause --why wrong billing", ""}, {"consumers resume --why mended billing", ""},
-		{"consumers retire --why gone billing", ""},
+		{"consumers acknowledge --why resent billing", ""}, {"consumers retire --why gone billing", ""},
 		{"versions list", ""}, {"versions reset --why moved --all --consumer shipping", ""},
 		{"erase --dry-run", f.sold.ID + "\n" + f.billed.Scope}, {"erase --drop --why " + f.sold.ID, f.sold.ID + "\n" + f.billed.Scope},
 		{"sweep --dry-run", ""}, {"sweep", ""}, {"sweep status", ""}, {"bench --intents 10", ""},
@@ -153,7 +153,7 @@ var reading = regexp.MustCompile(`list|show|status|--dry-run|stuck|doctor|parked
 var named = []string{
 	"story", "trail --claim", "dead list --cause", "claims show", "claims forget --why x", "dead show", "dead redrive --why x", "dead drop --why x", "records show", "records complete --why x --expect-version 1",
 	"outbox retry --why x", "outbox edit-header --unset x --why x", "saga list", "saga show", "saga retry --why x",
-	"consumers pause --why x", "consumers resume --why x",
+	"consumers pause --why x", "consumers resume --why x", "consumers acknowledge --why x",
 	"deferred retry --why x --consumer billing", "jobs retire --why x", "jobs run --why x", "consumers retire --why x", "versions reset --why x --consumer billing",
 }
 

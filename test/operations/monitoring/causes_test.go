@@ -11,9 +11,11 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
+	"github.com/oncebox/oncebox/internal/standing"
 	"github.com/oncebox/oncebox/jobs"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
@@ -80,6 +82,8 @@ func (s *services) causes() map[string]func() {
 		"OnceboxSagaRunnerMissing":      shop.forsake,
 		"OnceboxEffectAfterUndoing":     shop.answerLate,
 		"OnceboxDatabaseGoneBack":       shop.goBack,
+		"OnceboxMessagesLost":           shop.loseMessages,
+		"OnceboxRetentionNear":          shop.nearRetention,
 		"OnceboxJobNotRunning":          shop.failAJob,
 		"OnceboxNeedsOperator":          func() {}, // dead letters stay
 		"OnceboxStoreDown":              func() { s.cable().GoAway() },
@@ -182,4 +186,18 @@ func (s *service) answerLate() {
 func (s *service) goBack() {
 	_, err := whole.Notice(s.t.Context(), roles.Of(s.store), time.Now(), func(time.Time) string { return "its broker is ahead" })
 	require.NoError(s.t, err)
+}
+
+func (s *service) loseMessages() {
+	var fact standing.Fact
+	fact.Enter(standing.Look{At: time.Now(), Standing: horizon.Standing{Gap: horizon.Gap{Count: 89}}})
+	require.NoError(s.t, standing.Of("losing").Save(s.t.Context(), s.store, fact, 0))
+}
+
+// nearRetention has a consumer that was stopped four days ago.
+func (s *service) nearRetention() {
+	var fact standing.Fact
+	said := horizon.Standing{Unread: new(int64), Backlog: horizon.Backlog{Keeps: 7 * 24 * time.Hour}}
+	fact.Enter(standing.Look{At: time.Now().Add(-4 * 24 * time.Hour), Standing: said})
+	require.NoError(s.t, standing.Of("stopped").Save(s.t.Context(), s.store, fact, 0))
 }

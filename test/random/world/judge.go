@@ -49,9 +49,11 @@ const (
 	abandons = "An unknown outcome is repeated only if the [recovery path](payments.md#recovery-paths) allows it."
 	// Nothing more is owed for an order whose messages an erasure has dropped.
 	erasureDrops = "and messages that `erase --drop` removes, are never handled."
+	// Nor for one that was old enough to be among a loss, once `oncebox stuck` has named that.
+	lossIsSaid = "If the broker deletes messages that a consumer has not read, the service reports that until an operator answers."
 )
 
-var exemptions = []string{withinRetention, stableKey, lettersArePassed, unhandledIsPassed, unknownWaits, abandons, erasureDrops}
+var exemptions = []string{withinRetention, stableKey, lettersArePassed, unhandledIsPassed, unknownWaits, abandons, erasureDrops, lossIsSaid}
 
 // audit is one comparison of the ledger with what has happened.
 type audit struct {
@@ -95,6 +97,7 @@ func (w *world) judge() []fault {
 		if r.topic == topicOrders {
 			a.checkReader(r.name)
 		}
+		a.expect(!w.ledger.losses[r.name], vanished, "a loss is not reported", r.name)
 	}
 	a.checkJob()
 	a.checkStuck()
@@ -149,7 +152,7 @@ func (a *audit) isGivenUp(effect string, of *intent) bool {
 
 // owe reports a missing effect.
 func (a *audit) owe(exists bool, text, effect string, of *intent) {
-	a.expect(exists, vanished, cmp.Or(of.risk, text), lineOf(effect, of.Name))
+	a.expect(exists || of.lost, vanished, cmp.Or(of.risk, text), lineOf(effect, of.Name))
 }
 
 func (a *audit) oweLine(effect string, of *intent) {
@@ -178,7 +181,7 @@ func (a *audit) checkReader(name string) {
 	books := a.site.Books(a.homes["shop"].number)
 	place := func(one *intent) int { return slices.Index(books, lineOf(name, one.Name)) }
 	for i, earlier := range owed {
-		if earlier.passable[name] || earlier.Has("credit") || earlier.erased {
+		if earlier.passable[name] || earlier.Has("credit") || earlier.erased || earlier.lost {
 			continue
 		}
 		for _, later := range owed[i+1:] {

@@ -18,33 +18,6 @@ type knownFailure struct {
 }
 
 var knownFailures = []knownFailure{
-	// No consumer knows where it stands.
-	{
-		what:  "the broker deletes unread messages, and nobody is told",
-		texts: []string{"the broker has deleted"},
-		story: "stop shop; send o1; sleep 240h",
-	}, {
-		what:  "a rebuild publishes the event of a letter that was dropped",
-		texts: []string{"the event of a dropped letter"},
-		needs: "drop rebuild",
-		story: "send o1 broken; drop billing; rebuild billing",
-	}, {
-		what:  "a rebuild does not publish for an old message that the earlier consumer has never handled",
-		texts: []string{"the event of a handled message"},
-		needs: "rebuild replace 120h|240h|960h",
-		story: "rebuild billing; send o1 credit; sleep 240h; replace billing",
-	}, {
-		what:  "a rebuild publishes again what was handled before a change of keys",
-		texts: []string{"an event is published under two keys"},
-		needs: "rekey rebuild",
-		story: "open mall message-ids; send o1; sleep 40m; rekey billing; rebuild billing",
-	}, {
-		what:  "a copy that can't be read keeps no claim alive, so its redrive repeats the effect",
-		texts: []string{"a line of billing is booked twice", "a line of mailer is booked twice"},
-		needs: "resend|reuse|restore|replay unreadable|credit 120h|240h|960h",
-		story: "open mall forever; send o1; sleep 120h; resend o1 unreadable; sleep 120h",
-	},
-
 	// A saga decides alone.
 	{
 		what:  "a pause turns a saga back",
@@ -105,6 +78,11 @@ var knownFailures = []knownFailure{
 		texts: []string{"a client that is eager"},
 		story: "open mall checkout-com; upset bank; buy b1 eager",
 	}, {
+		what:  "a copy that can't be read keeps no claim alive, so its redrive repeats the effect",
+		texts: []string{"a line of billing is booked twice", "a line of mailer is booked twice"},
+		needs: "resend|reuse|restore|replay unreadable|credit 120h|240h|960h",
+		story: "open mall forever; send o1; sleep 120h; resend o1 unreadable; sleep 120h",
+	}, {
 		what:  "a restore forgets a start point",
 		texts: []string{"a line of mailer is missing", "a message from before the start point", "in mailer, a message passes"},
 		needs: "add restore",
@@ -114,11 +92,6 @@ var knownFailures = []knownFailure{
 		texts: []string{"an event is published under two keys"},
 		needs: "fresh-keys restore",
 		story: "open mall fresh-keys; pause billing; backup shop; resume all; send o1; wait 1m; restore shop; request r1; wait 20m",
-	}, {
-		what:  "an event gets another ID if a replay changes which of a consumer and its rebuild is first",
-		texts: []string{"an event is published under two keys"},
-		needs: "message-ids rebuild restore",
-		story: "open mall message-ids; rebuild billing; pause billing; backup shop; resume all; pause billing-2; send o1; wait 1m; resume all; restore shop; wait 1m",
 	}, {
 		what:  "an event gets another ID if a replay follows a change of keys",
 		texts: []string{"an event is published under two keys"},
@@ -153,6 +126,11 @@ var knownFailures = []knownFailure{
 
 // mendedStories have each shown a fault once. A test plays them in memory and on real servers.
 var mendedStories = []string{
+	"stop shop; send o1; sleep 240h",
+	"send o1 broken; drop billing; rebuild billing",
+	"rebuild billing; send o1 credit; sleep 240h; replace billing",
+	"open mall message-ids; send o1; sleep 40m; rekey billing; rebuild billing",
+	"open mall message-ids; rebuild billing; pause billing; backup shop; resume all; pause billing-2; send o1; wait 1m; resume all; restore shop; wait 1m",
 	"open mall paying reconciler forever; send o1; sleep 960h; backup shop; restore shop oldest",
 	"open mall paying reconciler forever; send o1; sleep 960h; replay paying",
 	"send o1; backup shop; rebuild billing; add mailer; replace billing; restore shop",

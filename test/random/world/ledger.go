@@ -21,6 +21,8 @@ type ledger struct {
 	from    map[string]int // the first of the copies that is for a consumer
 	work    [3]handwork    // by database
 	doubts  bool           // a payment may wait for an operator
+	// losses has the consumers that had a backlog while the broker deleted messages: true if one was certainly theirs, until that is reported.
+	losses map[string]bool
 
 	mu         sync.Mutex // guards the rest
 	byName     map[string]*intent
@@ -40,6 +42,8 @@ type intent struct {
 	final bool
 	// risk says how one of its messages may have been lost unread, or is "". It is no excuse, and only names the fault.
 	risk string
+	// deleted means that the broker may have deleted one of its messages unread, and lost that the operator has since given such up.
+	deleted, lost bool
 	// holds means that the shop has had HoldKey ever since an order was sent. passable has the consumers in which it has lost its turn.
 	holds    bool
 	passable map[string]bool
@@ -79,7 +83,7 @@ func lineOf(effect, id string) string { return effect + " " + id }
 func newLedger() *ledger {
 	l := &ledger{
 		from: make(map[string]int), byName: make(map[string]*intent), causes: make(map[string]bool), runs: make(map[string]int),
-		paused: make(map[string]time.Time), excused: make(map[string]bool),
+		paused: make(map[string]time.Time), excused: make(map[string]bool), losses: make(map[string]bool),
 	}
 	for i := range l.work {
 		l.work[i].givenUp = make(map[string]bool)
@@ -165,6 +169,27 @@ func (l *ledger) noteRisk(before time.Time, risk string) {
 			one.risk = cmp.Or(one.risk, risk)
 		}
 	}
+}
+
+// noteDeletion is for a consumer that had a backlog while the broker deleted the messages from before a time.
+func (l *ledger) noteDeletion(consumer string, before time.Time, isCertain bool) {
+	l.losses[consumer] = l.losses[consumer] || isCertain
+	l.noteRisk(before, "the broker has deleted a message unread")
+	for _, one := range l.intents {
+		one.deleted = one.deleted || !one.sent.After(before)
+	}
+}
+
+// giveUpLost is what the operator does about a reported loss. It reports whether the consumer can have had one.
+func (l *ledger) giveUpLost(consumer string) bool {
+	_, may := l.losses[consumer]
+	if may {
+		l.losses[consumer] = false
+		for _, one := range l.intents {
+			one.lost = one.deleted
+		}
+	}
+	return may
 }
 
 func (l *ledger) excuse(purchase string) {

@@ -65,6 +65,11 @@ func (o operator) follow(need triage.Need) {
 		switch premise {
 		case repair.IfCauseFixed:
 			return o.ledger.isFixed(need.Whose)
+		case repair.IfMadeUp:
+			if _, runs := o.reader(need.Whose); !o.ledger.giveUpLost(need.Whose) && runs {
+				o.faults = append(o.faults, fault{vanished, "a loss is reported where none was", need.String()})
+			}
+			return true
 		case repair.IfReplayed:
 			return o.isReplayed()
 		}
@@ -140,6 +145,9 @@ func (o operator) do(action repair.Action) {
 	case repair.ResumeConsumer:
 		a.Order = byAnn
 		o.ledger.notePause(a.Consumer, false)
+		_, err = a.Do(ctx, o.store)
+	case repair.AcknowledgeLoss:
+		a.Order = byAnn
 		_, err = a.Do(ctx, o.store)
 	case repair.RetireConsumer:
 		a.Order = byAnn

@@ -164,10 +164,12 @@ func (w *world) sleep(s step) {
 func (w *world) skip(length time.Duration) {
 	w.halt(w.databases...)
 	w.noteWait(true)
-	hasBacklog := slices.ContainsFunc(w.databases, w.hasBacklog)
+	behind := slices.DeleteFunc(w.readers(w.program), func(r reader) bool { return w.site.IsRead(r.name, r.topic) })
 	w.site.Sleep(length)
-	if hasBacklog && w.keeps() > 0 {
-		w.ledger.noteRisk(time.Now().Add(-w.keeps()), "the broker has deleted a message unread")
+	for _, r := range behind {
+		if w.keeps() > 0 {
+			w.ledger.noteDeletion(r.name, time.Now().Add(-w.keeps()), length > w.keeps() && !w.brokerAway)
+		}
 	}
 	w.supervise()
 	w.program.keysMayChange = w.program.keysMayChange && w.homes["shop"].running() == nil

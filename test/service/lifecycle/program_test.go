@@ -1,6 +1,7 @@
 package lifecycle_test
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"database/sql"
@@ -125,8 +126,10 @@ type role struct {
 	leased, batches, versioned bool
 	// publishes sends an event for each message. plans also starts a saga, and replaces the account's reminder.
 	publishes, plans bool
-	before           func(context.Context, Entry) error
-	edit             func(*oncebox.Settings)
+	// unreadable is a text for which the program's decoder refuses a payload.
+	unreadable string
+	before     func(context.Context, Entry) error
+	edit       func(*oncebox.Settings)
 }
 
 func (p program) topicOf(name string) string {
@@ -211,6 +214,15 @@ func serve[Tx any](ctx context.Context, p program, log io.Writer, db oncebox.Dat
 	}
 	logger := slog.New(slog.NewTextHandler(log, nil))
 	s := oncebox.New(db, oncebox.Config{Broker: on, NoSignals: true, NoSweeper: true, NoRelay: true, NoMetrics: true, LookEvery: -1, Logger: logger})
+	if text := p.Roles[0].unreadable; text != "" {
+		oncebox.Describe(s, oncebox.Type[Entry]{Decode: func(payload []byte) (e Entry, err error) {
+			if bytes.Contains(payload, []byte(text)) {
+				return e, errors.New("unknown format")
+			}
+			err = json.Unmarshal(payload, &e)
+			return e, err
+		}})
+	}
 	for _, r := range p.Roles {
 		add(s, p, r, write)
 		s.Configure(func(c *oncebox.Settings) {

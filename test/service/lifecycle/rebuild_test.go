@@ -9,15 +9,15 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/testing/extent"
+	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
@@ -218,6 +218,66 @@ SET terms = convert_to((convert_from(terms, 'UTF8')::jsonb || jsonb_build_object
 	b.refuses("was replaced by its rebuild", r)
 }
 
+// failing returns a role for which entry 2 fails, and entry 3 can't be read.
+func failing(r role) role {
+	r.before = func(_ context.Context, e Entry) error {
+		if e.Number == 2 {
+			return dedup.Permanent(errors.New("no such account"))
+		}
+		return nil
+	}
+	r.unreadable = `"Number":3`
+	return r
+}
+
+// leaveLetters has a consumer handle four entries, of which two become dead letters, and stop.
+func (b *bed) leaveLetters(r role) (letters []store.StoredLetter) {
+	p := b.start(failing(r))
+	b.send(4)
+	b.until("it has two letters", func() bool {
+		letters, _ = b.store.Letters(b.t.Context(), billing, 10)
+		return len(letters) == 2 && len(b.book(billing)) == 2
+	})
+	p.stop()
+	return letters
+}
+
+func TestRebuild_SendsForTheLettersOfTheOriginalUnlessTheyWereDropped(t *testing.T) {
+	t.Parallel()
+	for name, in := range map[string]setting{"Postgres": onPostgres, "NATS": onNATS, "MongoDB": onMongoDB} {
+		for _, drops := range []bool{false, true} {
+			t.Run(name+"/dropped="+strconv.FormatBool(drops), func(t *testing.T) {
+				b, r, want := setup(t, in), role{Name: billing, publishes: true}, span(1, 4)
+				for _, one := range b.leaveLetters(r) {
+					if drops {
+						want = []int{1, 4}
+						require.NoError(t, roles.Of(b.store).Repairs.DropLetter(t.Context(), store.LetterOrder{Letter: one.ID, Who: "ann", Why: "paid by hand"}))
+					}
+				}
+				b.start(rebuildOf(r))
+				b.handlesFrom(rebuilt, 1)
+				require.Equal(t, want, b.events())
+			})
+		}
+	}
+}
+
+func TestRebuild_GivesEventsTheIDsOfTheOriginal(t *testing.T) {
+	onEach(t, "Postgres DatabaseSQL", func(t *testing.T, b *bed) {
+		r := role{Name: billing, publishes: true, batches: true}
+		ids := func() []string {
+			return query(b, pgx.RowTo[string], `SELECT message_id FROM oncebox.outbox ORDER BY convert_from(payload, 'UTF8')::int`)
+		}
+		b.history(r, 4).stop()
+		first := ids()
+		b.exec(`DELETE FROM oncebox.inbox; DELETE FROM oncebox.outbox; DELETE FROM public.watermill_offsets_` + b.topic()) // as a restore does
+		b.start(rebuildOf(r))
+		b.handlesFrom(rebuilt, 1)
+		require.Len(t, first, 4)
+		require.Equal(t, first, ids())
+	})
+}
+
 func TestRebuild_RepublishesIfAsked(t *testing.T) {
 	b, r := setup(t, onNATS), role{Name: billing, publishes: true}
 	b.history(r, 10)
@@ -264,14 +324,7 @@ func (b *bed) emptyTopic() {
 		require.NoError(b.t, err)
 		require.NoError(b.t, deleted.Error())
 	case brokers.NATS:
-		conn, err := nats.Connect(brokers.Environment().NATS)
-		require.NoError(b.t, err)
-		defer conn.Close()
-		js, err := jetstream.New(conn)
-		require.NoError(b.t, err)
-		stream, err := js.Stream(ctx, b.topic())
-		require.NoError(b.t, err)
-		require.NoError(b.t, stream.Purge(ctx))
+		require.NoError(b.t, b.stream().Purge(ctx))
 	default:
 		b.exec(`DELETE FROM public.watermill_` + b.topic())
 	}

@@ -53,7 +53,8 @@ type repairStatements struct {
 	distrust                             string
 	letters, letter, letterOf, drop, log string
 	forecast, claims                     string
-	trail, ofConsumer, reveal            string
+	trail, claimTrail                    string
+	ofConsumer, reveal                   string
 
 	day [db.RingDays]struct{ find, free string }
 }
@@ -62,7 +63,8 @@ func newRepairStatements(in func(string) string) repairStatements {
 	ready := repairStatements{
 		distrust: in(distrustClaims), patience: RepairPatience, standing: in(letterStands), noteForget: in(noteForget),
 		letters: in(findLetters), letter: in(findLetter), letterOf: in(claimOfLetter), drop: in(dropLetter), log: in(listRepairs),
-		forecast: in(forecastLetters), claims: in(findClaims()), trail: in(listTrail()), ofConsumer: in(ofConsumer), reveal: in(noteReveal),
+		forecast: in(forecastLetters), claims: in(findClaims()), ofConsumer: in(ofConsumer), reveal: in(noteReveal),
+		trail: in(listTrail(trails)), claimTrail: in(listTrail(trails[:1])),
 	}
 	for day := range ready.day {
 		of := func(text string) string {

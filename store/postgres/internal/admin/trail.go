@@ -29,7 +29,7 @@ FROM oncebox.outbox_audit`,
 }
 
 // listTrail takes a page of each table, and of these the newest.
-func listTrail() string {
+func listTrail(trails []string) string {
 	const page = `
 ORDER BY $order at DESC, id COLLATE "C" DESC
 LIMIT $1`
@@ -56,7 +56,11 @@ func (s *Store) Trail(ctx context.Context, which store.TrailQuery, limit int) (e
 	only.and(which.Consumer != "", s.sql.repair.ofConsumer, which.Consumer)
 	only.and(which.Who != "", `who = ?`, which.Who)
 	only.and(!which.Before.IsZero(), `at <= ? AND (at < ? OR id COLLATE "C" < ?)`, which.Before, which.Before, which.BeforeID)
-	err = s.db.Pipeline(ctx, db.Call{SQL: WatchSettings, Each: db.SkipRow}, db.Call{SQL: only.into(s.sql.repair.trail), Args: only.args, Each: func(scan func(...any) error) error {
+	list := s.sql.repair.trail
+	if which.About == store.AboutClaim || which.About == store.AboutLetter { // a consumer's role may read only their table
+		list = s.sql.repair.claimTrail
+	}
+	err = s.db.Pipeline(ctx, db.Call{SQL: WatchSettings, Each: db.SkipRow}, db.Call{SQL: only.into(list), Args: only.args, Each: func(scan func(...any) error) error {
 		var e store.TrailEntry
 		var claim, letter pgtype.UUID
 		err := scan(&e.At, &e.ID, (*string)(&e.About), &e.Consumer, &claim, &letter, &e.Number, &e.Verb, &e.Who, &e.Why, &e.Detail)

@@ -59,13 +59,19 @@ var guards = []guard{
 		{engine + "feedback/gate.go", "if closed == g.IsClosed() {", "return false"},
 	}},
 	{"start-point", "a start point is not used", []cut{
-		{"internal/contract/deployment/outset.go", "if stored := all.outsets[one.Name]; stored != nil && stored.isIn", "continue"},
+		{"internal/contract/deployment/outset.go", "if one.outset = all.outsets[one.Name]; one.outset != nil", "continue"},
 	}},
 	{"rebuild", "a rebuild publishes for every message", []cut{
 		{engine + "lineage.go", "if b.lineage == nil {", "return run"},
 	}},
 	{"rebuild-swept", "a rebuild publishes for a message whose claim was swept", []cut{
 		{engine + "lineage.go", "if old && !unfinished", "old = false"},
+	}},
+	{"rebuild-dropped", "a rebuild publishes for a letter that was dropped", []cut{
+		{engine + "lineage.go", "if dropped, err := c.anyDropped(", "left = nil"},
+	}},
+	{"loss", "nobody is told of messages that the broker has deleted unread", []cut{
+		{"internal/standing/standing.go", "if gap.Count > 0 || gap.Remade {", "gap = horizon.Gap{}"},
 	}},
 	{"rebuild-first", "a consumer publishes for a message that its rebuild has had first", []cut{
 		{engine + "lineage.go", `name := digest("oncebox lineage 1"`, "return false, nil"},

@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/consumer/consumertest"
+	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/memlog"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store/memory"
@@ -117,8 +118,8 @@ func (s *simulation) Stored(topic string) (all []site.Message) {
 }
 
 func (s *simulation) IsRead(group, topic string) bool {
-	unread, err := s.log.Client().Unread(context.Background(), group, topic)
-	return err == nil && unread == 0
+	found, err := s.log.Client().Standing(context.Background(), group, topic, horizon.Mark{})
+	return err == nil && found.Unread != nil && *found.Unread == 0
 }
 
 func (s *simulation) Rewind(group, topic string, to time.Time) { s.log.Rewind(group, topic, to) }

@@ -1,0 +1,151 @@
+package nats
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	natsgo "github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/oncebox/oncebox/internal/horizon"
+)
+
+var _ horizon.Watched = (*connection)(nil)
+
+// Standing reads the stream and the durable; see [horizon.Watched]. Its mark has the consumer sequence of the ack floor in Acks, and the
+// time of the last ack in At.
+func (c *connection) Standing(ctx context.Context, group, topic string, last horizon.Mark) (found horizon.Standing, err error) {
+	stream, err := c.streamOf(ctx, topic)
+	if errors.Is(err, errNoStream) {
+		return horizon.Standing{Mark: last}, nil
+	} else if err != nil {
+		return found, err
+	}
+	about := stream.CachedInfo()
+	durable := new(jetstream.ConsumerInfo)
+	switch opened, err := stream.Consumer(ctx, group); {
+	case err == nil:
+		durable = opened.CachedInfo()
+		found.Unread = new(number(durable.NumPending) + int64(durable.NumAckPending))
+	case !errors.Is(err, jetstream.ErrConsumerNotFound):
+		return found, fmt.Errorf("look up its durable: %w", err)
+	}
+	found.Backlog, found.Mark = backlogOf(about.Config), horizon.Mark{Topic: about.Created.UTC().Format(time.RFC3339Nano), Acks: number(durable.AckFloor.Consumer)}
+	remade := isRemade(last, about)
+	if remade {
+		last = horizon.Mark{}
+	}
+	if durable.AckFloor.Last != nil {
+		found.Mark.At = *durable.AckFloor.Last
+	}
+	next := max(number(durable.AckFloor.Stream)+1, number(about.State.FirstSeq))
+	switch {
+	case found.Unread == nil:
+		next = max(next, last.Next[0])
+	case *found.Unread == 0: // the stream was read first
+		next = max(next, number(about.State.LastSeq)+1)
+	default:
+		found.Mark.Unread = *found.Unread
+		found.Oldest, found.Filled = c.stampAt(ctx, stream, topic, durable.AckFloor.Stream+1), filledFrom(next, about)
+	}
+	found.Mark.Next = map[int32]int64{0: next}
+	found.Gap = gapBetween(last, found, about, number(durable.AckFloor.Stream)+1, isOnly(about.Config, topic))
+	found.Gap.Remade = remade
+	return found, nil
+}
+
+// isRemade reports whether a stream is another than that of a mark. One that was restored or moved may have a new time of creation too,
+// but its sequence goes on, and it has older messages or none.
+func isRemade(last horizon.Mark, stream *jetstream.StreamInfo) bool {
+	created, err := time.Parse(time.RFC3339Nano, last.Topic)
+	if err != nil || created.Equal(stream.Created) {
+		return false
+	}
+	state := stream.State
+	return number(state.LastSeq)+1 < last.Next[0] || state.FirstSeq <= 1 && (state.Msgs == 0 || !state.FirstTime.Before(stream.Created))
+}
+
+func number(unsigned uint64) int64 { return int64(min(unsigned, math.MaxInt64)) }
+
+// isOnly reports whether each message of a stream is one of the topic.
+func isOnly(config jetstream.StreamConfig, topic string) bool {
+	return slices.Equal(config.Subjects, []string{topic}) && config.Mirror == nil && len(config.Sources) == 0
+}
+
+// gapBetween finds the messages that were deleted unread between two looks. floor is the sequence after the durable's ack floor.
+//
+// The server moves that floor past deleted messages (checkAckFloor and purge in its consumer.go). So only the number of acks shows how
+// much of the way the durable has read.
+func gapBetween(last horizon.Mark, now horizon.Standing, stream *jetstream.StreamInfo, floor int64, only bool) (gap horizon.Gap) {
+	from, first := last.Next[0], number(stream.State.FirstSeq)
+	hasAcked := !now.Mark.At.IsZero() && !now.Mark.At.Equal(last.At)
+	acks := now.Mark.Acks - last.Acks // it is negative after a reset
+	if now.Unread == nil || last.Paused || !hasAcked && !now.Mark.At.IsZero() {
+		acks = 0
+	}
+	switch keeps := stream.Config.Retention == jetstream.LimitsPolicy; {
+	case last.Topic == "":
+		return gap
+	case first <= from:
+	case acks < 0 && keeps:
+		gap.Count, gap.Doubtful = first-from, true
+	case only && (keeps || acks == 0 && !hasAcked):
+		gap.Count = min(first-from, max(floor, first)-from-acks)
+	case acks == 0 && !hasAcked: // the deleted ones may be of other subjects
+		gap.Count, gap.Doubtful = first-from, true
+	case keeps:
+		gap.Count = min(first-from, last.Unread-acks)
+	}
+	if gap.Count > 0 {
+		gap.Where = fmt.Sprintf("among the sequences %d to %d", from, first-1)
+		return gap
+	}
+	if now.Unread != nil && !hasAcked && now.Mark.Acks == last.Acks && *now.Unread < last.Unread { // as by a purge of its subject
+		return horizon.Gap{Count: last.Unread - *now.Unread}
+	}
+	return horizon.Gap{}
+}
+
+// filledFrom returns the share of the stream's limits that its messages from a sequence on take.
+func filledFrom(next int64, stream *jetstream.StreamInfo) (filled float64) {
+	config, state := stream.Config, stream.State
+	if config.Discard != jetstream.DiscardOld || state.Msgs == 0 {
+		return 0
+	}
+	ahead := float64(min(number(state.LastSeq)+1-next, number(state.Msgs)))
+	if config.MaxMsgs > 0 {
+		filled = ahead / float64(config.MaxMsgs)
+	}
+	if config.MaxBytes > 0 {
+		filled = max(filled, ahead*float64(state.Bytes)/float64(state.Msgs)/float64(config.MaxBytes))
+	}
+	return filled
+}
+
+// peekTimeout ends a request that is forbidden, and so gets no answer.
+const peekTimeout = 2 * time.Second
+
+// stampAt returns the time of the topic's first message from a sequence on, or zero. After a refusal it does not ask again.
+func (c *connection) stampAt(ctx context.Context, stream jetstream.Stream, topic string, sequence uint64) time.Time {
+	about := stream.CachedInfo()
+	if sequence <= about.State.FirstSeq && about.State.Msgs > 0 && isOnly(about.Config, topic) {
+		return about.State.FirstTime
+	}
+	if _, refused := c.noPeeking.Load(about.Config.Name); refused {
+		return time.Time{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
+	defer cancel()
+	first, err := stream.GetMsg(ctx, sequence, jetstream.WithGetMsgSubject(topic))
+	if err == nil {
+		return first.Time
+	}
+	if ctx.Err() != nil && errors.Is(c.js.Conn().LastError(), natsgo.ErrPermissionViolation) {
+		c.noPeeking.Store(about.Config.Name, true)
+	}
+	return time.Time{}
+}

@@ -1,0 +1,132 @@
+package sqlqueue
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/horizon"
+)
+
+var _ horizon.Watched = (*connection)(nil)
+
+// readStanding reads the first 10,000 unread rows, and no more. Beyond those it goes by the offsets.
+const readStanding = `
+WITH reached AS (
+  SELECT last_processed_transaction_id AS transaction_id, coalesce(offset_acked, 0) AS "offset", true AS known FROM {offsets} WHERE consumer_group = $2
+  UNION ALL SELECT '0', 0, false
+  ORDER BY known DESC LIMIT 1
+), ahead AS (
+  SELECT count(*) AS rows, min("offset") AS first, min(created_at::timestamptz) AS oldest
+  FROM (
+    SELECT "offset", created_at FROM {messages}
+    WHERE (transaction_id, "offset") > ((SELECT transaction_id FROM reached), (SELECT "offset" FROM reached))
+    ORDER BY transaction_id, "offset" LIMIT 10000
+  ) AS page
+), oldest AS (
+  SELECT transaction_id, "offset", created_at::timestamptz FROM {messages} ORDER BY 1, 2 LIMIT 1
+)
+SELECT to_regclass($1::text)::oid::text, now(), (SELECT known FROM reached), (SELECT "offset" FROM reached), ahead.first, ahead.oldest,
+       CASE WHEN ahead.rows < 10000 THEN ahead.rows
+            ELSE greatest(ahead.rows, (SELECT "offset" FROM {messages} ORDER BY transaction_id DESC, "offset" DESC LIMIT 1) - ahead.first + 1) END,
+       (SELECT created_at FROM oldest),
+       EXISTS (SELECT FROM oldest, reached WHERE (oldest.transaction_id, oldest."offset") <= (reached.transaction_id, reached."offset")),
+       (SELECT coalesce(pg_sequence_last_value(counter), 0)
+        FROM to_regclass(pg_get_serial_sequence($1::text, 'offset')) AS counter WHERE has_sequence_privilege(counter, 'SELECT, USAGE')),
+       pg_stat_get_tuples_deleted(to_regclass($1::text)) > 0 OR pg_relation_filenode(to_regclass($1::text)) <> to_regclass($1::text)::oid
+FROM ahead`
+
+// sight is the result of readStanding. Its pointers are nil for what is missing or hidden.
+type sight struct {
+	table       string
+	now         time.Time
+	hasGroup    bool // otherwise it would begin at the start
+	acked       int64
+	firstUnread *int64
+	oldest      *time.Time
+	unread      int64
+	firstAt     *time.Time // of the table's first row
+	keepsRead   bool       // a row that the group has read is still there
+	issued      *int64     // the last offset
+	hasDeleted  bool
+}
+
+// Standing takes one statement; see [horizon.Watched]. Its mark has the time of the look in At, if the table had rows then.
+func (c *connection) Standing(ctx context.Context, group, topic string, last horizon.Mark) (found horizon.Standing, err error) {
+	s, err := c.look(ctx, group, topic)
+	if errors.Is(err, errMissing) {
+		return horizon.Standing{Mark: last}, nil
+	} else if err != nil {
+		return found, fmt.Errorf("find the group's position: %w", err)
+	}
+	if found.Mark.Topic = s.table; s.hasGroup {
+		found.Unread = &s.unread
+	}
+	if s.firstAt != nil {
+		found.Mark.At = s.now
+	}
+	next := s.acked + 1
+	switch {
+	case s.unread > 0:
+		next, found.Oldest = *s.firstUnread, *s.oldest
+	case s.issued != nil:
+		next = max(next, *s.issued+1)
+	}
+	found.Mark.Next, found.Gap = map[int32]int64{0: next}, s.gapSince(last, next)
+	return found, nil
+}
+
+// gapSince finds the rows that were deleted before the offset next. Rows are deleted in their order, so while a read one is left, a gap in
+// the offsets is that of a rollback.
+func (s sight) gapSince(last horizon.Mark, next int64) horizon.Gap {
+	hadRows := !last.At.IsZero()
+	isAnother := last.Topic != "" && last.Topic != s.table || s.issued != nil && *s.issued+1 < last.Next[0]
+	from := max(s.acked+1, last.Next[0])
+	switch {
+	case isAnother: // a dump keeps the rows
+		return horizon.Gap{Remade: hadRows && (s.firstAt == nil || s.firstAt.After(last.At))}
+	case s.keepsRead, next <= from, !hadRows && !s.hasDeleted, last.Topic == "" && s.acked == 0:
+		return horizon.Gap{}
+	}
+	return horizon.Gap{Count: next - from, Where: fmt.Sprintf("offsets %d to %d", from, next-1), Doubtful: !hadRows}
+}
+
+func (c *connection) look(ctx context.Context, group, topic string) (s sight, err error) {
+	table, err := c.tableOf(topic)
+	if err != nil {
+		return s, err
+	}
+	offsets, err := c.knownOffsetsOf(ctx, table, topic)
+	if err != nil {
+		return s, err
+	}
+	sql := strings.NewReplacer("{messages}", table, "{offsets}", offsets).Replace(readStanding)
+	err = c.config.Pool.QueryRow(ctx, sql, table, group).Scan(
+		&s.table, &s.now, &s.hasGroup, &s.acked, &s.firstUnread, &s.oldest, &s.unread, &s.firstAt, &s.keepsRead, &s.issued, &s.hasDeleted)
+	if err != nil {
+		c.offsets.Delete(topic)
+	}
+	return s, err
+}
+
+// noOffsets stands for the table of offsets, until the first subscriber has made it.
+const noOffsets = `(SELECT ''::text AS consumer_group, 0::bigint AS offset_acked, '0'::xid8 AS last_processed_transaction_id WHERE false) AS none`
+
+// knownOffsetsOf is offsetsOf, but asks only until it has found the table. For a queue the error is errMissing too.
+func (c *connection) knownOffsetsOf(ctx context.Context, table, topic string) (string, error) {
+	cached, _ := c.offsets.Load(topic)
+	if offsets, ok := cached.(string); ok {
+		return offsets, nil
+	}
+	if found, err := c.shapeOf(ctx, topic); err != nil || !found.stream {
+		return "", cmp.Or(err, errMissing)
+	}
+	offsets, err := c.offsetsOf(ctx, table, topic)
+	if offsets != "" {
+		c.offsets.Store(topic, offsets)
+	}
+	return cmp.Or(offsets, noOffsets), err
+}

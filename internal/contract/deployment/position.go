@@ -1,0 +1,167 @@
+package deployment
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"log/slog"
+	"os"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/contract/note"
+	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/horizon"
+	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/store"
+)
+
+// A process asks its broker where its consumers stand: before it subscribes, while it runs, and when it has stopped.
+
+const (
+	// lookTimeout bounds the look at one consumer.
+	lookTimeout = 10 * time.Second
+	// deployedWithin is the longest pause of a consumer that passes for a deployment.
+	deployedWithin = time.Hour
+)
+
+// positions is what a process needs to keep the facts of its consumers.
+type positions struct {
+	broker  horizon.Watched // nil if it can't tell, or the store keeps no facts
+	process standing.Reader
+	woken   chan struct{} // has a value if a look is due at once
+	told    logs.Tally
+}
+
+// occasion is why a process looks.
+type occasion int
+
+const (
+	starting occasion = iota // it has not subscribed yet, so the broker still shows what was deleted meanwhile
+	running
+	atGap // its subscriber is about to pass deleted messages
+	stopped
+)
+
+// beginLooking takes the first look. Its failure stops no start: the subscribers wait for their broker.
+func (r *Deployment) beginLooking(ctx context.Context, connection any) {
+	p := &r.positions
+	p.broker, _ = connection.(horizon.Watched)
+	p.process.ID, p.woken = rand.Text()[:8], make(chan struct{}, 1)
+	p.process.Host, _ = os.Hostname() // it is only shown
+	if _, hasLog := connection.(horizon.Log); hasLog {
+		r.look(ctx, r.Store, starting, r.Consumers...)
+	}
+}
+
+// lookSoon has [Deployment.KeepPositions] look at once.
+func (p *positions) lookSoon() {
+	select {
+	case p.woken <- struct{}{}:
+	default:
+	}
+}
+
+// KeepPositions keeps the facts current until ctx ends. It also logs the progress of each rebuild, until that has caught up.
+func (r *Deployment) KeepPositions(ctx context.Context) {
+	caughtUp, busy := make(map[*Consumer]bool), time.Second
+	for pause := busy; r.positions.broker != nil && deadline.SleepOr(ctx, pause, r.positions.woken); {
+		facts := r.look(ctx, r.Apart, running, r.Consumers...)
+		busy, pause = min(2*busy, standing.BusyEvery), standing.IdleEvery
+		for _, one := range r.Consumers {
+			fact := facts[one.Name]
+			if !fact.IsIdle() {
+				pause = busy
+			}
+			if one.Outset.Rebuilds != "" && !caughtUp[one] {
+				caughtUp[one] = one.tellProgress(ctx, fact)
+			}
+		}
+	}
+}
+
+func (c *Consumer) tellProgress(ctx context.Context, fact standing.Fact) (caughtUp bool) {
+	if fact.HasCaughtUp() {
+		c.Logger.InfoContext(ctx, "rebuild has caught up", "consumer", c.Name, "next", "see "+repair.Mention(repair.ListConsumers{})+" for its dead letters and deferred messages")
+	} else if fact.Unread != nil {
+		c.Logger.InfoContext(ctx, "rebuild is reading", "consumer", c.Name, "unread", *fact.Unread)
+	}
+	return fact.HasCaughtUp()
+}
+
+// LookAtGap is for a subscriber that is about to pass deleted messages. It reports whether the loss is on record.
+func (r *Deployment) LookAtGap(ctx context.Context, c *Consumer) bool {
+	_, looked := r.look(ctx, r.Apart, atGap, c)[c.Name]
+	return looked
+}
+
+// look updates the facts of consumers, and returns those for which that has worked. The consumers report an outage.
+func (r *Deployment) look(ctx context.Context, st *roles.Store, why occasion, consumers ...*Consumer) standing.Facts {
+	facts := make(standing.Facts)
+	var all contracts
+	var now time.Time
+	for fresh := false; r.positions.broker != nil && len(consumers) > 0; {
+		one := consumers[0]
+		asking, cancel := context.WithTimeout(ctx, lookTimeout)
+		var err error
+		if !fresh {
+			all, now, err = readAt(asking, st, false)
+		}
+		if fresh = err == nil; fresh {
+			err = r.lookAt(asking, st, why, one, all, now, facts)
+		}
+		isLate := asking.Err() != nil
+		if cancel(); errors.Is(err, store.ErrConflict) && !isLate { // another process has looked, or an operator has answered
+			fresh = false
+			continue
+		}
+		if err != nil {
+			one.Logger.DebugContext(ctx, "service can't find out where a consumer stands", "consumer", one.Name, "error", err)
+		}
+		if consumers = consumers[1:]; isLate && why != running || !fresh {
+			break
+		}
+	}
+	return facts
+}
+
+// lookAt asks the broker about one consumer, stores its fact, and adds that to facts. all were read at the time now.
+func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, c *Consumer, all contracts, now time.Time, facts standing.Facts) error {
+	if all.unkept != nil {
+		return all.unkept
+	}
+	fact, revision, err := standing.Of(c.Name).Find(all.records)
+	if err != nil {
+		return err
+	}
+	look, process := standing.Look{At: now, Paused: c.Gate.IsClosed()}, r.positions.process
+	seen, isSame := all.of(c.Name).Seen(), fact.Topic == c.Terms.Topic && fact.Group == c.Terms.Group
+	switch {
+	case !isSame, why == starting && fact.IsOutdatedBy(seen):
+		fact = standing.Fact{Topic: c.Terms.Topic, Group: c.Terms.Group, Loss: fact.Loss, Remade: fact.Remade && isSame}
+		look.KeptUp = now.Sub(seen) < deployedWithin
+	case why == running && fact.Paused == look.Paused && fact.Serves(process, now):
+		facts[c.Name] = fact
+		return nil
+	}
+	fact.Mark.Paused = fact.Paused && look.Paused
+	if look.Standing, err = r.positions.broker.Standing(ctx, c.Terms.Group, c.Terms.Topic, fact.Mark); err != nil {
+		return err
+	}
+	if why == starting && fact.At.IsZero() { // its group may be still to be placed
+		look.Unread = nil
+	}
+	gap := fact.Enter(look)
+	fact.SetReader(process, why == running || why == atGap)
+	err = standing.Of(c.Name).Save(ctx, st.Contracts, fact, revision)
+	if lost := (standing.Loss{Count: gap.Count, Remade: gap.Remade, Where: gap.Where}); lost.String() != "" && !errors.Is(err, store.ErrConflict) {
+		r.positions.told.Log(ctx, c.Logger, slog.LevelError, c.Name, "messages are lost, and will never be handled", "consumer", c.Name,
+			"topic", c.Terms.Topic, "what", lost.String(), "next", "have them sent again, and run "+repair.Mention(repair.AcknowledgeLoss{}))
+	}
+	if err == nil {
+		facts[c.Name] = fact
+	}
+	return note.UnlessUnprepared(err)
+}

@@ -1,0 +1,59 @@
+package horizon
+
+import (
+	"context"
+	"time"
+)
+
+// Watched is the role of a broker's connection that can tell where a group stands.
+type Watched interface {
+	// Standing asks the broker now. last is the Mark of an earlier answer, or zero. It is safe for concurrent use.
+	Standing(ctx context.Context, group, topic string, last Mark) (Standing, error)
+}
+
+// Standing is what a broker says about a group in a topic. The zero value says nothing.
+type Standing struct {
+	// Unread counts the messages that the group has not acked. It is nil if the broker does not know the group.
+	Unread *int64
+	// Rough means that Unread is an estimate, or leaves out the messages in flight. So 0 does not prove that all are finished.
+	Rough bool
+	// Oldest is the timestamp of the oldest unread message, or zero if the broker does not tell.
+	Oldest time.Time
+	// Members counts the group's readers, or is nil if the broker does not tell.
+	Members *int
+	// Backlog has the topic's limits. Filled is the share of its limit of size that the unread messages take, or 0.
+	Backlog Backlog
+	Filled  float64
+
+	// Gap is what the broker has deleted unread since the last mark.
+	Gap  Gap
+	Mark Mark
+}
+
+// Gap describes messages that were deleted before a group had acked them. The zero value means none.
+type Gap struct {
+	// Count is the most that there were, and Where names their positions.
+	Count int64
+	Where string
+	// Doubtful means that the positions may have had no message for this group. If it has kept up, they had none.
+	Doubtful bool
+	// Remade means that the topic is another one of the same name. Nobody can count what that has cost.
+	Remade bool
+}
+
+// Mark is what a broker needs to know of an earlier answer to find a [Gap]. It moves a group past deleted messages, and forgets that.
+//
+// Invariant: it is stored in JSON.
+type Mark struct {
+	// Topic identifies the topic. It is empty in the zero Mark.
+	Topic string `json:"topic,omitempty"`
+	// Next has, for each partition, the first position that was neither acked nor deleted.
+	Next map[int32]int64 `json:"next,omitempty"`
+	// Acks, Unread and At are for brokers whose positions are not enough. Each says what it keeps there.
+	Acks   int64     `json:"acks,omitempty"`
+	Unread int64     `json:"unread,omitempty"`
+	At     time.Time `json:"at,omitzero"`
+
+	// Paused is set by the caller if no handler has started since.
+	Paused bool `json:"-"`
+}

@@ -1,0 +1,148 @@
+// Package standing keeps where each consumer of a service stands in its topic. Its processes ask the broker, also while nothing
+// arrives, and store the answer among the contracts. All who need a consumer's progress read that [Fact].
+package standing
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/horizon"
+)
+
+const (
+	// IdleEvery is how often a process asks the broker about a consumer that has nothing to read, and BusyEvery about any other.
+	IdleEvery, BusyEvery = time.Minute, 15 * time.Second
+	// currentFor lets a process miss one look.
+	currentFor = 5 * IdleEvery / 2
+	// mostReaders bounds the size of a fact.
+	mostReaders = 32
+)
+
+// Fact is where one consumer stands. Its times are by the store's clock, except a Finished that is a message's timestamp.
+//
+// Invariant: it is stored in JSON.
+type Fact struct {
+	Topic string `json:"topic,omitempty"`
+	Group string `json:"group,omitempty"`
+	// At is when the broker was asked.
+	At time.Time `json:"at,omitzero"`
+	// Finished is the time up to which the consumer has acked its messages, or zero if that is unknown. It is At if it has acked all.
+	// Deferred messages and dead letters are acked too.
+	Finished time.Time `json:"finished,omitzero"`
+	// Unread, Members, Backlog and Filled are as in [horizon.Standing].
+	Unread  *int64          `json:"unread,omitempty"`
+	Members *int            `json:"members,omitempty"`
+	Backlog horizon.Backlog `json:"backlog,omitzero"`
+	Filled  float64         `json:"filled,omitempty"`
+	// Readers are the processes that have subscribed, the latest last.
+	Readers []Reader `json:"readers,omitempty"`
+	Paused  bool     `json:"paused,omitempty"`
+
+	// Loss stays until an operator has acknowledged it.
+	Loss Loss `json:"loss,omitzero"`
+	// Remade means that the consumer has read an earlier topic of this name.
+	Remade bool         `json:"remade,omitempty"`
+	Mark   horizon.Mark `json:"mark,omitzero"`
+}
+
+// Reader is a process of a consumer.
+type Reader struct {
+	ID   string    `json:"id"`
+	Host string    `json:"host"`
+	Seen time.Time `json:"seen"`
+}
+
+// Loss is what the broker has deleted unread. The zero value means nothing.
+type Loss struct {
+	// Since is when the first of it was noticed.
+	Since time.Time `json:"since,omitzero"`
+	// Count is the most messages that it has cost. If Remade is set, an unknown number comes on top.
+	Count  int64 `json:"count,omitempty"`
+	Remade bool  `json:"remade,omitempty"`
+	// Where names the positions of the latest gap.
+	Where string `json:"where,omitempty"`
+}
+
+// IsCurrent reports whether a process keeps the fact up to date. Otherwise it says nothing about later messages.
+func (f Fact) IsCurrent(now time.Time) bool { return len(f.Hosts(now)) > 0 }
+
+// Hosts returns that of each process which reads.
+func (f Fact) Hosts(now time.Time) (hosts []string) {
+	for _, one := range f.Readers {
+		if now.Sub(one.Seen) < currentFor {
+			hosts = append(hosts, one.Host)
+		}
+	}
+	slices.Sort(hosts)
+	return hosts
+}
+
+// UnreadAt returns how many messages are unread, or nil if nobody knows.
+func (f Fact) UnreadAt(now time.Time) *int64 {
+	if !f.IsCurrent(now) {
+		return nil
+	}
+	return f.Unread
+}
+
+// Behind returns the age of the oldest unread message at the time At. known is false if the broker has not told.
+func (f Fact) Behind() (age time.Duration, known bool) {
+	if f.Finished.IsZero() {
+		return 0, false
+	}
+	return f.At.Sub(f.Finished), true
+}
+
+// IsIdle reports whether the broker had nothing for the consumer to read.
+func (f Fact) IsIdle() bool { return f.Unread != nil && *f.Unread == 0 }
+
+// HasCaughtUp reports whether the consumer had acked all messages at the time At.
+func (f Fact) HasCaughtUp() bool { return f.IsIdle() && !f.Finished.IsZero() }
+
+// Look is one question to the broker, with its answer.
+type Look struct {
+	horizon.Standing
+	// At is from before the question.
+	At     time.Time
+	Paused bool
+	// KeptUp means that the consumer is known to have read its messages as they came, for which the fact is no proof.
+	KeptUp bool
+}
+
+// Enter updates the fact, and returns the gap that has counted as a loss.
+func (f *Fact) Enter(look Look) horizon.Gap {
+	gap := look.Gap
+	if keptUp := look.KeptUp || f.IsCurrent(look.At) && f.IsIdle(); gap.Doubtful && keptUp && !look.Paused {
+		gap = horizon.Gap{}
+	}
+	if gap.Count > 0 || gap.Remade {
+		f.Loss = Loss{Since: cmp.Or(f.Loss.Since, look.At), Count: f.Loss.Count + gap.Count, Remade: f.Loss.Remade || gap.Remade, Where: gap.Where}
+		f.Remade = f.Remade || gap.Remade
+	}
+	f.At, f.Paused, f.Finished = look.At, look.Paused, time.Time{}
+	f.Unread, f.Members, f.Backlog, f.Filled, f.Mark = look.Unread, look.Members, look.Backlog, look.Filled, look.Mark
+	switch {
+	case f.Unread == nil, look.Rough:
+	case f.IsIdle(), look.Oldest.After(look.At): // a producer's clock may be ahead
+		f.Finished = look.At
+	default:
+		f.Finished = look.Oldest.UTC()
+	}
+	return gap
+}
+
+// SetReader enters or removes a process at the time At, and forgets those that have ended.
+func (f *Fact) SetReader(process Reader, reads bool) {
+	f.Readers = slices.DeleteFunc(f.Readers, func(one Reader) bool { return one.ID == process.ID || f.At.Sub(one.Seen) >= currentFor })
+	if process.Seen = f.At; reads {
+		f.Readers = append(f.Readers[max(len(f.Readers)+1-mostReaders, 0):], process)
+	}
+}
+
+// Serves reports whether a process can take the fact in place of a look of its own: another has just asked, and it is listed.
+func (f Fact) Serves(process Reader, now time.Time) bool {
+	last := len(f.Readers) - 1
+	isListed := slices.ContainsFunc(f.Readers, func(one Reader) bool { return one.ID == process.ID && now.Sub(one.Seen) < IdleEvery })
+	return isListed && f.Readers[last].ID != process.ID && now.Sub(f.At).Abs() < BusyEvery
+}

@@ -1,0 +1,108 @@
+package standing
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/contract/note"
+	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/text/plural"
+	"github.com/oncebox/oncebox/store"
+)
+
+// Of returns the name under which the fact of a consumer is stored.
+func Of(consumer string) note.Name[Fact] { return note.Name[Fact](note.Standing + consumer) }
+
+// Facts are by the names of their consumers. That of any other name says nothing.
+type Facts map[string]Fact
+
+// Load reads the facts of all consumers. It returns none if the store shows none, also for want of a table or a right. If a consumer
+// is retired, or has since run in a release that keeps no fact, only its loss is left.
+func Load(ctx context.Context, st *roles.Store) (Facts, error) {
+	if st.Contracts == nil {
+		return nil, nil
+	}
+	rows, err := st.Contracts.Contracts(ctx)
+	if err != nil {
+		return nil, note.UnlessUnprepared(err)
+	}
+	all := make(Facts)
+	consumers, records := note.Split(rows)
+	for _, row := range records {
+		if name, ok := strings.CutPrefix(row.Consumer, note.Standing); ok {
+			var fact Fact
+			if err := json.Unmarshal(row.Terms, &fact); err != nil {
+				return nil, fmt.Errorf("consumer %q: its stored position is damaged: %w", name, err)
+			}
+			all[name] = fact
+		}
+	}
+	for _, row := range consumers {
+		var signed contract.Contract
+		if fact, has := all[row.Consumer]; has && json.Unmarshal(row.Terms, &signed) == nil { // a start reports a damaged contract
+			if signed.Retired.After(fact.At) || fact.IsOutdatedBy(signed.Seen()) {
+				all[row.Consumer] = Fact{Loss: fact.Loss}
+			}
+		}
+	}
+	return all, nil
+}
+
+// IsOutdatedBy reports whether a process that gave a sign of life at this time has not kept the fact.
+func (f Fact) IsOutdatedBy(seen time.Time) bool { return seen.Sub(f.At) > 2*currentFor }
+
+// Exists reports whether anything was lost.
+func (l Loss) Exists() bool { return !l.Since.IsZero() }
+
+// String says what was lost, as a sentence about the consumer.
+func (l Loss) String() string {
+	var parts []string
+	if l.Count > 0 {
+		parts = append(parts, "the broker has deleted up to "+plural.Counted(l.Count, "message")+" unread")
+	}
+	if l.Remade {
+		parts = append(parts, "its topic was made again, and all that was unread in the former one is gone")
+	}
+	if l.Where == "" {
+		return strings.Join(parts, ", and ")
+	}
+	return strings.Join(parts, ", and ") + " (" + l.Where + ")"
+}
+
+// VerbAcknowledge is the verb in the audit trail.
+const VerbAcknowledge = "acknowledge"
+
+// Acknowledge ends the loss of a consumer, and returns it. It records that in the audit trail, unless the store lacks [store.Lifecycle].
+func Acknowledge(ctx context.Context, st *roles.Store, consumer, who, why string) (Loss, error) {
+	if err := (store.Order{Who: who, Why: why}).Validate(); err != nil {
+		return Loss{}, err
+	}
+	to := st.Contracts
+	if st.Lifecycle != nil {
+		to = audited{st.Lifecycle, store.TrailEntry{Consumer: consumer, Verb: VerbAcknowledge, Who: who, Why: why}}
+	}
+	if to == nil {
+		return Loss{}, errors.ErrUnsupported
+	}
+	var ended Loss
+	_, _, err := Of(consumer).Change(ctx, to, func(f *Fact) error {
+		ended, f.Loss = f.Loss, Loss{}
+		return nil
+	})
+	return ended, err
+}
+
+// audited adds an entry to the trail with each save.
+type audited struct {
+	store.Lifecycle
+	entry store.TrailEntry
+}
+
+func (a audited) SaveContract(ctx context.Context, row store.Contract) error {
+	return a.SaveAudited(ctx, row, a.entry)
+}
