@@ -18,17 +18,18 @@ const leftInOrder = "oncebox: left in order"
 // lastOwners knows of the assigned partitions whose last owner may have died, and the offsets at which they were left.
 type lastOwners struct{ died, committed sync.Map } // by partition
 
-// fetched reads the offsets of a new assignment.
-func (o *lastOwners) fetched(_ context.Context, _ *kgo.Client, offsets *kmsg.OffsetFetchResponse) error {
+// fetched reads the offsets of a new assignment, and returns its partitions.
+func (o *lastOwners) fetched(offsets *kmsg.OffsetFetchResponse) (partitions []int32) {
 	for _, group := range offsets.Groups { // one, also from an old broker
 		for _, topic := range group.Topics { // one
 			for _, one := range topic.Partitions {
-				o.committed.Store(one.Partition, one.Offset)
 				o.died.Store(one.Partition, one.Offset >= 0 && (one.Metadata == nil || *one.Metadata != leftInOrder))
+				o.committed.Store(one.Partition, one.Offset)
+				partitions = append(partitions, one.Partition)
 			}
 		}
 	}
-	return nil
+	return partitions
 }
 
 // takeOver is called before the first record of a partition is delivered. It reports whether the last owner may have

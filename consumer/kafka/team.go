@@ -242,11 +242,13 @@ func (t *team) leaving(partitions map[string][]int32) map[int32]*worker {
 	return gone
 }
 
-// assigned is also called with no partition, after each rebalance.
-func (t *team) assigned(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
-	if taken := partitions[t.topic]; len(taken) > 0 {
+// assigned gets the offsets of new partitions. The first member of a new group takes them over from nobody.
+func (t *team) assigned(_ context.Context, client *kgo.Client, offsets *kmsg.OffsetFetchResponse) error {
+	taken := t.owners.fetched(offsets)
+	if _, generation := client.GroupMetadata(); len(taken) > 0 && generation > 1 {
 		t.log.Info("Partitions are taken over", watermill.LogFields{"partitions": slices.Sorted(slices.Values(taken))})
 	}
+	return nil
 }
 
 // revoked is called while the group waits. Messages in flight get RevokeTimeout to finish.

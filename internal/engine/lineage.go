@@ -112,7 +112,22 @@ func (c *Transactional) wasSent(ctx context.Context, of *rebuild.Lineage, d *del
 	if held != nil && !held.Record.Status.Terminal() {
 		return true, errRivalSends
 	}
-	return held != nil, err
+	if held != nil || err != nil {
+		return true, err
+	}
+	return false, c.leaveSigns(ctx, left, d)
+}
+
+// leaveSigns lets the retirement of an earlier consumer see that a message was sent for, although it has no claim there.
+func (c *Transactional) leaveSigns(ctx context.Context, all []rebuild.Unfinished, d *delivery) error {
+	for _, one := range all {
+		for _, letter := range one.Letters {
+			if _, err := c.store.ClaimAlso(ctx, store.Claim{ID: rebuild.SignOf(letter), Consumer: c.identity, Scope: d.claim.Scope}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // anyDropped asks outside the transaction that ctx carries.

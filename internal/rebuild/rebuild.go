@@ -28,6 +28,8 @@ type Lineage struct {
 	Retention time.Duration `json:"retention,omitempty"`
 	// Until is when the others were found to be retired, or zero. They have seen no later message.
 	Until time.Time `json:"until,omitzero"`
+	// Signs means that it takes the claim [SignOf] when it sends. Release d158059e does not, and drops this member.
+	Signs bool `json:"signs,omitempty"`
 	// Sender is the consumer from whose claims the IDs of its events are derived, for good. It is empty for its own.
 	Sender string `json:"-"`
 }
@@ -40,6 +42,11 @@ type Unfinished struct {
 	Failed bool
 	// Letters are the IDs that its dead letter would have if the consumer could not read it.
 	Letters [][16]byte
+}
+
+// SignOf returns the claim which shows that a rebuild has sent the events of a message. letter is one of its [Unfinished].Letters.
+func SignOf(letter [16]byte) dedup.ClaimID {
+	return dedup.NamespacedID(letter, "oncebox rebuild has sent")
 }
 
 // Run is one run of a handler in a lineage.

@@ -78,7 +78,9 @@ func (r *Retirement) plan(ctx context.Context, st *roles.Store, a RetireConsumer
 	r.Now = r.all.Now
 	if a.Stream == "" && r.all.Consumers[a.Name] != nil {
 		r.Consumer = r.all.Consumers[a.Name]
-		err = r.chooseConsumer()
+		if err = r.chooseConsumer(); err == nil {
+			err = r.findUnpublished(ctx, st)
+		}
 	} else {
 		err = r.chooseGroup(a.Name, a.Stream)
 	}

@@ -127,7 +127,7 @@ func (r *Deployment) lineageAfter(ctx context.Context, all contracts, name strin
 		}
 		made.Before = restore.Later(made.Before, began.From)
 	}
-	made.Earlier = slices.Concat([]string{name}, made.Earlier)
+	made.Earlier, made.Signs = slices.Concat([]string{name}, made.Earlier), true
 	whole, err := r.Store.Watched.Overview(ctx)
 	if i := slices.IndexFunc(whole.Consumers, func(one store.ConsumerState) bool { return one.Name == name && !one.Shadow }); i >= 0 {
 		own := whole.Consumers[i]

@@ -103,7 +103,9 @@ type line struct {
 type setting struct {
 	Broker                      string
 	Unordered, OnSQL, OnMongoDB bool
-	AckTimeout                  time.Duration
+	// Defaults leaves Kafka and NATS as much patience with a silent process as a service does.
+	Defaults   bool
+	AckTimeout time.Duration
 }
 
 // program is one deployment of the service.
@@ -149,6 +151,10 @@ func (p program) groupOf(name string) string {
 }
 
 func (p program) broker() (broker.Broker, error) {
+	back := back
+	if p.Defaults {
+		back = 0
+	}
 	switch at := brokers.Environment(); p.Broker {
 	case brokers.Kafka:
 		return kafka.Broker{Addresses: at.Kafka, Create: true, Subscriber: kafkasub.Config{SessionTimeout: back}}, nil

@@ -15,6 +15,7 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/testing/extent"
 	"github.com/oncebox/oncebox/store"
@@ -259,6 +260,36 @@ func TestRebuild_SendsForTheLettersOfTheOriginalUnlessTheyWereDropped(t *testing
 				require.Equal(t, want, b.events())
 			})
 		}
+	}
+}
+
+func TestRebuild_ARetirementListsWhatNeitherHasSent(t *testing.T) {
+	t.Parallel()
+	for name, isOld := range map[string]bool{"a young letter is sent for": false, "an old one is listed": true} {
+		t.Run(name, func(t *testing.T) {
+			b, r := setup(t, onPostgres), role{Name: billing, publishes: true}
+			var letters []store.StoredLetter
+			want, listed := span(1, 4), []string(nil)
+			if isOld {
+				b.longAgo(func() { letters = b.leaveLetters(r) })
+				b.sweep(billing)
+				unread := letters[slices.IndexFunc(letters, func(one store.StoredLetter) bool { return one.ClaimID.IsZero() })]
+				want, listed = []int{1, 2, 4}, []string{"neither it nor its rebuild has published anything for letter " + dedup.ClaimID(unread.ID).String()}
+			} else {
+				b.leaveLetters(r)
+			}
+			b.start(rebuildOf(r)).says("rebuild has caught up")
+			b.handlesFrom(rebuilt, 1)
+			require.Equal(t, want, b.events())
+
+			plan, refusal := repair.RetireConsumer{Name: billing}.Plan(t.Context(), roles.Of(b.store))
+			require.ErrorContains(t, refusal, "add --drop")
+			var remarks []string
+			for _, one := range plan.Remarks {
+				remarks = append(remarks, one.Text(repair.Line))
+			}
+			require.Equal(t, listed, remarks)
+		})
 	}
 }
 
