@@ -11,8 +11,10 @@ import (
 )
 
 const (
-	// IdleEvery is how often a process asks the broker about a consumer that has nothing to read, and BusyEvery about any other.
-	IdleEvery, BusyEvery = time.Minute, 15 * time.Second
+	// IdleEvery is how often a process asks the broker about a consumer that has nothing to read.
+	IdleEvery = time.Minute
+	// BusyEvery is how often it asks about any other.
+	BusyEvery = 15 * time.Second
 	// currentFor lets a process miss one look.
 	currentFor = 5 * IdleEvery / 2
 	// mostReaders bounds the size of a fact.
