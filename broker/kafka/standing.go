@@ -26,6 +26,11 @@ const mostNamed = 3
 // Standing counts offsets, as kafka-consumer-groups does. So Unread includes the markers and aborted records that lie ahead of the group,
 // and the records of open transactions; see [horizon.Watched].
 func (c *connection) Standing(ctx context.Context, group, topic string, last horizon.Mark) (found horizon.Standing, err error) {
+	err = despiteElections(ctx, func() error { found, err = c.findStanding(ctx, group, topic, last); return err })
+	return found, err
+}
+
+func (c *connection) findStanding(ctx context.Context, group, topic string, last horizon.Mark) (found horizon.Standing, err error) {
 	about, err := c.describe(ctx, topic)
 	if about.Topic == "" {
 		return horizon.Standing{Mark: last}, err

@@ -49,10 +49,11 @@ func (c *connection) Standing(ctx context.Context, group, topic string, last hor
 	case *found.Unread == 0: // the stream was read first
 		next = max(next, number(about.State.LastSeq)+1)
 	default:
-		found.Mark.Unread = *found.Unread
+		found.Mark.Unread, found.Mark.Stuck = *found.Unread, durable.NumAckPending > 0 && last.Unread > 0 && next == last.Next[0]
 		found.Oldest, found.Filled = c.stampAt(ctx, stream, topic, durable.AckFloor.Stream+1), filledFrom(next, about)
 	}
-	found.Mark.Next = map[int32]int64{0: next}
+	found.Mark.Next, found.Mark.Last = map[int32]int64{0: next}, number(about.State.LastSeq)
+	last.Unclean = last.Unclean && durable.NumWaiting+durable.NumAckPending == 0 // or a process still reads
 	found.Gap = gapBetween(last, found, about, number(durable.AckFloor.Stream)+1, isOnly(about.Config, topic))
 	found.Gap.Remade = remade
 	return found, nil
@@ -79,18 +80,24 @@ func isOnly(config jetstream.StreamConfig, topic string) bool {
 // gapBetween finds the messages that were deleted unread between two looks. floor is the sequence after the durable's ack floor.
 //
 // The server moves that floor past deleted messages (checkAckFloor and purge in its consumer.go). So only the number of acks shows how
-// much of the way the durable has read.
+// much of the way the durable has read. That number includes deleted messages that were delivered and not acked, so it proves nothing after
+// a kill, or for a message that kept failing.
 func gapBetween(last horizon.Mark, now horizon.Standing, stream *jetstream.StreamInfo, floor int64, only bool) (gap horizon.Gap) {
 	from, first := last.Next[0], number(stream.State.FirstSeq)
 	hasAcked := !now.Mark.At.IsZero() && !now.Mark.At.Equal(last.At)
 	acks := now.Mark.Acks - last.Acks // it is negative after a reset
-	if now.Unread == nil || last.Paused || !hasAcked && !now.Mark.At.IsZero() {
+	switch {
+	case now.Unread == nil, last.Paused, !hasAcked && !now.Mark.At.IsZero():
 		acks = 0
+	case !hasAcked && !last.Starting && floor > from: // a reset forgets the acks
+		acks = -1
 	}
 	switch keeps := stream.Config.Retention == jetstream.LimitsPolicy; {
 	case last.Topic == "":
 		return gap
 	case first <= from:
+	case last.Unclean && acks != 0 && keeps:
+		gap.Count = first - from
 	case acks < 0 && keeps:
 		gap.Count, gap.Doubtful = first-from, true
 	case only && (keeps || acks == 0 && !hasAcked):
@@ -100,14 +107,21 @@ func gapBetween(last horizon.Mark, now horizon.Standing, stream *jetstream.Strea
 	case keeps:
 		gap.Count = min(first-from, last.Unread-acks)
 	}
+	if last.Stuck && only && first > from && stream.Config.Retention == jetstream.LimitsPolicy {
+		gap.Count = max(gap.Count, min(last.Unread, first-from))
+	}
 	if gap.Count > 0 {
 		gap.Where = fmt.Sprintf("among the sequences %d to %d", from, first-1)
 		return gap
 	}
-	if now.Unread != nil && !hasAcked && now.Mark.Acks == last.Acks && *now.Unread < last.Unread { // as by a purge of its subject
-		return horizon.Gap{Count: last.Unread - *now.Unread}
+	if now.Unread == nil || hasAcked || now.Mark.Acks != last.Acks || floor > from {
+		return horizon.Gap{}
 	}
-	return horizon.Gap{}
+	expected := last.Unread // less is left after a purge of its subject, or a deletion from the middle
+	if only && stream.Config.Retention == jetstream.LimitsPolicy {
+		expected += now.Mark.Last - last.Last
+	}
+	return horizon.Gap{Count: max(expected-*now.Unread, 0)}
 }
 
 // filledFrom returns the share of the stream's limits that its messages from a sequence on take.

@@ -32,11 +32,16 @@ WITH reached AS (
 SELECT to_regclass($1::text)::oid::text, now(), (SELECT known FROM reached), (SELECT "offset" FROM reached), ahead.first, ahead.oldest,
        CASE WHEN ahead.rows < 10000 THEN ahead.rows
             ELSE greatest(ahead.rows, (SELECT "offset" FROM {messages} ORDER BY transaction_id DESC, "offset" DESC LIMIT 1) - ahead.first + 1) END,
-       (SELECT created_at FROM oldest),
+       coalesce((SELECT "offset" FROM oldest), 0), (SELECT created_at FROM oldest),
        EXISTS (SELECT FROM oldest, reached WHERE (oldest.transaction_id, oldest."offset") <= (reached.transaction_id, reached."offset")),
        (SELECT coalesce(pg_sequence_last_value(counter), 0)
         FROM to_regclass(pg_get_serial_sequence($1::text, 'offset')) AS counter WHERE has_sequence_privilege(counter, 'SELECT, USAGE')),
-       pg_stat_get_tuples_deleted(to_regclass($1::text)) > 0 OR pg_relation_filenode(to_regclass($1::text)) <> to_regclass($1::text)::oid
+       ahead.rows = 0 AND EXISTS (
+         SELECT FROM pg_locks
+         WHERE relation = to_regclass($1::text) AND mode = 'RowExclusiveLock'
+           AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+       ),
+       pg_stat_get_tuples_deleted(to_regclass($1::text)) > 0, pg_relation_filenode(to_regclass($1::text)) <> to_regclass($1::text)::oid
 FROM ahead`
 
 // sight is the result of readStanding. Its pointers are nil for what is missing or hidden.
@@ -48,13 +53,16 @@ type sight struct {
 	firstUnread *int64
 	oldest      *time.Time
 	unread      int64
+	first       int64      // the offset of the table's first row, or 0
 	firstAt     *time.Time // of the table's first row
 	keepsRead   bool       // a row that the group has read is still there
 	issued      *int64     // the last offset
+	isWritten   bool       // no row is unread, and an open transaction may have taken offsets
 	hasDeleted  bool
+	isRewritten bool // as by TRUNCATE
 }
 
-// Standing takes one statement; see [horizon.Watched]. Its mark has the time of the look in At, if the table had rows then.
+// Standing takes one statement; see [horizon.Watched]. Its mark has the time of the look in At.
 func (c *connection) Standing(ctx context.Context, group, topic string, last horizon.Mark) (found horizon.Standing, err error) {
 	s, err := c.look(ctx, group, topic)
 	if errors.Is(err, errMissing) {
@@ -65,13 +73,13 @@ func (c *connection) Standing(ctx context.Context, group, topic string, last hor
 	if found.Mark.Topic = s.table; s.hasGroup {
 		found.Unread = &s.unread
 	}
-	if s.firstAt != nil {
-		found.Mark.At = s.now
-	}
+	found.Mark.At, found.Mark.First, found.Mark.Unread = s.now, s.first, s.unread
 	next := s.acked + 1
 	switch {
 	case s.unread > 0:
 		next, found.Oldest = *s.firstUnread, *s.oldest
+	case s.isWritten:
+		next = max(next, last.Next[0])
 	case s.issued != nil:
 		next = max(next, *s.issued+1)
 	}
@@ -82,16 +90,18 @@ func (c *connection) Standing(ctx context.Context, group, topic string, last hor
 // gapSince finds the rows that were deleted before the offset next. Rows are deleted in their order, so while a read one is left, a gap in
 // the offsets is that of a rollback.
 func (s sight) gapSince(last horizon.Mark, next int64) horizon.Gap {
-	hadRows := !last.At.IsZero()
+	hadRows, isNewer := last.First > 0, s.firstAt == nil || s.firstAt.After(last.At)
 	isAnother := last.Topic != "" && last.Topic != s.table || s.issued != nil && *s.issued+1 < last.Next[0]
 	from := max(s.acked+1, last.Next[0])
 	switch {
 	case isAnother: // a dump keeps the rows
-		return horizon.Gap{Remade: hadRows && (s.firstAt == nil || s.firstAt.After(last.At))}
-	case s.keepsRead, next <= from, !hadRows && !s.hasDeleted, last.Topic == "" && s.acked == 0:
+		return horizon.Gap{Remade: hadRows && isNewer}
+	case s.first == 1 && last.Next[0] > 1 && isNewer && s.isRewritten: // TRUNCATE has restarted the offsets
+		return horizon.Gap{Remade: true}
+	case s.keepsRead, next <= from, !hadRows && !s.hasDeleted && !s.isRewritten, last.Topic == "" && s.acked == 0:
 		return horizon.Gap{}
 	}
-	return horizon.Gap{Count: next - from, Where: fmt.Sprintf("offsets %d to %d", from, next-1), Doubtful: !hadRows}
+	return horizon.Gap{Count: next - from, Where: fmt.Sprintf("offsets %d to %d", from, next-1), Doubtful: !hadRows || last.Unread == 0 && !last.Starting}
 }
 
 func (c *connection) look(ctx context.Context, group, topic string) (s sight, err error) {
@@ -105,7 +115,7 @@ func (c *connection) look(ctx context.Context, group, topic string) (s sight, er
 	}
 	sql := strings.NewReplacer("{messages}", table, "{offsets}", offsets).Replace(readStanding)
 	err = c.config.Pool.QueryRow(ctx, sql, table, group).Scan(
-		&s.table, &s.now, &s.hasGroup, &s.acked, &s.firstUnread, &s.oldest, &s.unread, &s.firstAt, &s.keepsRead, &s.issued, &s.hasDeleted)
+		&s.table, &s.now, &s.hasGroup, &s.acked, &s.firstUnread, &s.oldest, &s.unread, &s.first, &s.firstAt, &s.keepsRead, &s.issued, &s.isWritten, &s.hasDeleted, &s.isRewritten)
 	if err != nil {
 		c.offsets.Delete(topic)
 	}

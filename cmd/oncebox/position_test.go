@@ -34,7 +34,7 @@ func TestLoss_IsListedUntilItIsAcknowledged(t *testing.T) {
 	b.look("billing", time.Now(), idleWithin(time.Hour))
 	b.do(0, "consumers", "acknowledge", "billing", "--dry-run")
 	out, _ := b.do(cli.StatusFound, "stuck")
-	require.Regexp(t, `up to 89 messages unread \(offsets 81 to 89\) +billing`, out)
+	require.Regexp(t, `up to 89 messages unread \(the latest of them: offsets 81 to 89\) +billing`, out)
 
 	out, _ = b.do(0, "consumers", "acknowledge", "billing", "--who", "ann", "--why", "sent again")
 	require.Contains(t, out, "is acknowledged")

@@ -49,11 +49,16 @@ type Mark struct {
 	Topic string `json:"topic,omitempty"`
 	// Next has, for each partition, the first position that was neither acked nor deleted.
 	Next map[int32]int64 `json:"next,omitempty"`
-	// Acks, Unread and At are for brokers whose positions are not enough. Each says what it keeps there.
+	// These are for brokers whose positions are not enough: the number of acks, that of unread messages, the topic's first and last
+	// position, a time that each broker names, and whether the message at Next was holding the group up.
 	Acks   int64     `json:"acks,omitempty"`
 	Unread int64     `json:"unread,omitempty"`
+	First  int64     `json:"first,omitempty"`
+	Last   int64     `json:"last,omitempty"`
 	At     time.Time `json:"at,omitzero"`
+	Stuck  bool      `json:"stuck,omitempty"`
 
-	// Paused is set by the caller if no handler has started since.
-	Paused bool `json:"-"`
+	// The caller sets these. Paused means that no handler has started since. Starting means that the caller has not subscribed yet, and
+	// Unclean that the last process to look has not stopped in order, unless it still runs.
+	Paused, Starting, Unclean bool `json:"-"`
 }

@@ -3,7 +3,6 @@
 package standing
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -62,8 +61,9 @@ type Loss struct {
 	// Count is the most messages that it has cost. If Remade is set, an unknown number comes on top.
 	Count  int64 `json:"count,omitempty"`
 	Remade bool  `json:"remade,omitempty"`
-	// Where names the positions of the latest gap.
-	Where string `json:"where,omitempty"`
+	// After is the time up to which the consumer had finished its topic before, or zero. Where names the positions of the latest gap.
+	After time.Time `json:"after,omitzero"`
+	Where string    `json:"where,omitempty"`
 }
 
 // IsCurrent reports whether a process keeps the fact up to date. Otherwise it says nothing about later messages.
@@ -119,7 +119,13 @@ func (f *Fact) Enter(look Look) horizon.Gap {
 		gap = horizon.Gap{}
 	}
 	if gap.Count > 0 || gap.Remade {
-		f.Loss = Loss{Since: cmp.Or(f.Loss.Since, look.At), Count: f.Loss.Count + gap.Count, Remade: f.Loss.Remade || gap.Remade, Where: gap.Where}
+		where := gap.Where
+		if !f.Loss.Exists() {
+			f.Loss.Since, f.Loss.After = look.At, f.Finished
+		} else if where != "" {
+			where = "the latest of them: " + where
+		}
+		f.Loss.Count, f.Loss.Remade, f.Loss.Where = f.Loss.Count+gap.Count, f.Loss.Remade || gap.Remade, where
 		f.Remade = f.Remade || gap.Remade
 	}
 	f.At, f.Paused, f.Finished = look.At, look.Paused, time.Time{}

@@ -68,10 +68,14 @@ func (l Loss) String() string {
 	if l.Remade {
 		parts = append(parts, "its topic was made again, and all that was unread in the former one is gone")
 	}
-	if l.Where == "" {
-		return strings.Join(parts, ", and ")
+	text := strings.Join(parts, ", and ")
+	if l.Where != "" {
+		text += " (" + l.Where + ")"
 	}
-	return strings.Join(parts, ", and ") + " (" + l.Where + ")"
+	if !l.After.IsZero() {
+		text += "; it had finished all from before " + l.After.UTC().Format(time.RFC3339)
+	}
+	return text
 }
 
 // VerbAcknowledge is the verb in the audit trail.

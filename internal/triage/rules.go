@@ -86,7 +86,7 @@ var Rules = []Rule{{
 	Kind: LostMessages, says: "%s", Urgent: true,
 	Alert: "OnceboxMessagesLost", Runbook: "lost-messages",
 }, {
-	Kind: BacklogDrops, says: "its backlog is past half of the retention: %s", Urgent: true,
+	Kind: BacklogDrops, says: "%s: %s", Urgent: true,
 	Alert: retentionAlert, Runbook: "lost-messages",
 }, {
 	Kind: GoneBack, says: "seems to have gone back, and no restore was begun: %s", Urgent: true,

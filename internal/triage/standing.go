@@ -110,14 +110,15 @@ func (f Facts) ofBacklog(name string) []Need {
 	} else if !known && !fact.IsCurrent(now) {
 		oldest = fact.At
 	}
+	const past = "its backlog is past half of the retention"
 	drops := oldest.Add(fact.Backlog.Keeps)
 	switch nears := fact.Backlog.Keeps > 0 && isHalfOver(oldest, drops, now); {
 	case nears && !fact.IsCurrent(now):
-		return []Need{BacklogDrops.state(name, oldest, "no process reads it, and "+outlook(drops, "", now))}
+		return []Need{BacklogDrops.state(name, oldest, "no process reads it, and half of the retention is over", outlook(drops, "", now))}
 	case nears:
-		return []Need{BacklogDrops.state(name, oldest, outlook(drops, "", now))}
+		return []Need{BacklogDrops.state(name, oldest, past, outlook(drops, "", now))}
 	case isHalfFull(fact):
-		return []Need{BacklogDrops.state(name, time.Time{}, fullness(fact))}
+		return []Need{BacklogDrops.state(name, time.Time{}, past, fullness(fact))}
 	}
 	return nil
 }

@@ -83,6 +83,10 @@ func (r *Deployment) KeepPositions(ctx context.Context) {
 }
 
 func (c *Consumer) tellProgress(ctx context.Context, fact standing.Fact) (caughtUp bool) {
+	if fact.Loss.Exists() {
+		c.Logger.WarnContext(ctx, "rebuild has lost messages, so its read model is incomplete", "consumer", c.Name, "next", "see "+repair.Mention(repair.ListConsumers{}))
+		return false
+	}
 	if fact.HasCaughtUp() {
 		c.Logger.InfoContext(ctx, "rebuild has caught up", "consumer", c.Name, "next", "see "+repair.Mention(repair.ListConsumers{})+" for its dead letters and deferred messages")
 	} else if fact.Unread != nil {
@@ -146,7 +150,7 @@ func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, 
 		facts[c.Name] = fact
 		return nil
 	}
-	fact.Mark.Paused = fact.Paused && look.Paused
+	fact.Mark.Paused, fact.Mark.Starting, fact.Mark.Unclean = fact.Paused && look.Paused, why == starting, why == starting && len(fact.Readers) > 0
 	if look.Standing, err = r.positions.broker.Standing(ctx, c.Terms.Group, c.Terms.Topic, fact.Mark); err != nil {
 		return err
 	}
@@ -157,7 +161,7 @@ func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, 
 	fact.SetReader(process, why == running || why == atGap)
 	err = standing.Of(c.Name).Save(ctx, st.Contracts, fact, revision)
 	if lost := (standing.Loss{Count: gap.Count, Remade: gap.Remade, Where: gap.Where}); lost.String() != "" && !errors.Is(err, store.ErrConflict) {
-		r.positions.told.Log(ctx, c.Logger, slog.LevelError, c.Name, "messages are lost, and will never be handled", "consumer", c.Name,
+		r.positions.told.Log(ctx, c.Logger, slog.LevelError, c.Name, "messages are lost: the broker has deleted them before their ack", "consumer", c.Name,
 			"topic", c.Terms.Topic, "what", lost.String(), "next", "have them sent again, and run "+repair.Mention(repair.AcknowledgeLoss{}))
 	}
 	if err == nil {

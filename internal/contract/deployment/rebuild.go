@@ -34,7 +34,7 @@ func (r *Deployment) planRebuild(ctx context.Context, all contracts, d *Consumer
 	if err := mayRebuild(earlier, d, made.Decided); err != nil {
 		return mistake.Within(mistake.Consumer(name), err)
 	}
-	lost, finished, err := findBeginning(ctx, all, name, log, made.Topic)
+	lost, finished, err := findBeginning(ctx, all, name, log, d.Terms)
 	switch {
 	case err != nil:
 		return err
@@ -62,9 +62,10 @@ func (r *Deployment) planRebuild(ctx context.Context, all contracts, d *Consumer
 	return nil
 }
 
-// findBeginning says what shows that a topic has lost messages which the named consumer has had. finished is the time up to which that
+// findBeginning says what shows that the topic of a rebuild has lost messages which the named consumer has had. finished is the time up to which that
 // has acked the topic, or zero if the broker does not tell.
-func findBeginning(ctx context.Context, all contracts, name string, log horizon.Log, topic string) (lost string, finished time.Time, err error) {
+func findBeginning(ctx context.Context, all contracts, name string, log horizon.Log, own contract.Terms) (lost string, finished time.Time, err error) {
+	topic := own.Topic
 	fact, _, err := standing.Of(name).Find(all.records)
 	if err != nil {
 		return "", finished, err
@@ -79,14 +80,18 @@ func findBeginning(ctx context.Context, all contracts, name string, log horizon.
 	if lost, err = log.Lost(ctx, topic, had); err != nil {
 		return "", finished, err
 	}
+	now, err := log.Standing(ctx, own.Group, topic, fact.Mark)
+	if err != nil {
+		return "", finished, err
+	}
+	if fact.Remade || now.Gap.Remade {
+		lost = cmp.Or(lost, horizon.Remade)
+	}
 	if last := all.of(name).Last(); last != nil && last.Group != "" {
 		look := standing.Look{At: last.Seen}
 		if look.Standing, err = log.Standing(ctx, last.Group, topic, fact.Mark); err == nil { // a retired group may be forbidden by now
 			fact.Enter(look)
 		}
-	}
-	if fact.Remade {
-		lost = cmp.Or(lost, horizon.Remade)
 	}
 	return lost, fact.Finished, nil
 }

@@ -79,7 +79,7 @@ var knownFailures = []knownFailure{
 		story: "open mall checkout-com; upset bank; buy b1 eager",
 	}, {
 		what:  "a copy that can't be read keeps no claim alive, so its redrive repeats the effect",
-		texts: []string{"a line of billing is booked twice", "a line of mailer is booked twice"},
+		texts: []string{"a line of billing is booked twice", "a line of billing-2 is booked twice", "a line of mailer is booked twice"},
 		needs: "resend|reuse|restore|replay unreadable|credit 120h|240h|960h",
 		story: "open mall forever; send o1; sleep 120h; resend o1 unreadable; sleep 120h",
 	}, {

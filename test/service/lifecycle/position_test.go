@@ -107,9 +107,11 @@ func TestPosition_OnAQueueNeverSaysCaughtUp(t *testing.T) {
 func TestLoss_IsReportedOnceAndStaysUntilItIsAcknowledged(t *testing.T) {
 	onEach(t, "Kafka NATS UnorderedNATS Postgres", func(t *testing.T, b *bed) {
 		r := role{Name: billing}
-		b.history(r, 8).stop()
+		p := b.history(r, 8)
+		p.stop()
+		require.NotContains(t, p.String(), lossLine)
 		b.emptyTopic() // all was read
-		p := b.start(r)
+		p = b.start(r)
 		b.send(4)
 		b.handlesFrom(billing, 1)
 		p.stop()
@@ -193,6 +195,71 @@ func TestLoss_OfATopicThatWasMadeAgainStopsARebuild(t *testing.T) {
 		b.start(r).says("its topic was made again").stop()
 		b.refuses("has lost its beginning (it was made again)", r, rebuildOf(r))
 	})
+}
+
+// NATS counts a delivered message as acked when it deletes it.
+func TestLoss_OfAMessageInFlightIsReportedAfterAKill(t *testing.T) {
+	b := setup(t, settings["UnorderedNATS"])
+	b.exec(`CREATE FUNCTION public.stall() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_sleep(600); RETURN NEW; END $$;
+CREATE TRIGGER stall BEFORE INSERT ON public.book FOR EACH ROW WHEN (NEW.number = 2) EXECUTE FUNCTION public.stall()`)
+	p := b.spawn(role{Name: billing})
+	b.stands(0)
+	b.send(4)
+	b.handles(billing, 1, 3, 4)
+	p.kill()
+	b.exec(`SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'`)
+	b.emptyTopic()
+	b.until("the server has missed the process", func() bool {
+		durable, err := b.stream().Consumer(t.Context(), b.groupOf(billing))
+		return err == nil && durable.CachedInfo().NumWaiting == 0
+	})
+	b.start(role{Name: billing}).says(lossLine)
+}
+
+func TestLoss_FromTheMiddleOfAStreamIsReported(t *testing.T) {
+	b := setup(t, onNATS)
+	b.history(role{Name: billing}, 4).stop()
+	b.send(3)
+	require.NoError(t, b.stream().DeleteMsg(t.Context(), 6))
+	b.start(role{Name: billing}).says("up to 1 message unread")
+}
+
+func TestLoss_OnPostgresIsNoRowThatIsOpenOrRolledBack(t *testing.T) {
+	b := setup(t, onPostgres)
+	insert := `INSERT INTO public.watermill_` + b.topic() + ` (uuid, payload, metadata, transaction_id) VALUES ('x', '{"Number":5,"Account":1,"Version":1}', '{}', pg_current_xact_id())`
+	p := b.history(role{Name: billing}, 4)
+	b.stands(0)
+	b.emptyTopic() // as the sweeper does
+	b.exec(`BEGIN; ` + insert + `; ROLLBACK`)
+	p.stop()
+
+	open, err := b.db.Pool.Begin(t.Context())
+	require.NoError(t, err)
+	defer open.Rollback(t.Context())
+	_, err = open.Exec(t.Context(), insert)
+	require.NoError(t, err)
+	b.start(role{Name: billing})
+	require.NoError(t, open.Commit(t.Context()))
+	b.handles(billing, span(1, 5)...)
+	require.False(t, b.stands(0).Loss.Exists())
+}
+
+func TestLoss_OnPostgresIsReportedIfTheOffsetsBeginAgain(t *testing.T) {
+	b := setup(t, onPostgres)
+	b.history(role{Name: billing}, 4).stop()
+	b.send(4)
+	b.exec(`TRUNCATE public.watermill_` + b.topic() + ` RESTART IDENTITY`)
+	b.send(20)
+	b.start(role{Name: billing}).says("its topic was made again")
+}
+
+func TestLoss_KeepsARebuildFromCatchingUp(t *testing.T) {
+	b, r := setup(t, onNATS), role{Name: rebuilt, Rebuilds: billing, republish: true}
+	b.history(role{Name: billing}, 4).stop()
+	b.start(r).says("rebuild has caught up").stop()
+	b.send(4)
+	b.emptyTopic()
+	require.NotContains(t, b.start(r).says("read model is incomplete").String(), "has caught up")
 }
 
 func (b *bed) producerOf(options ...kgo.Opt) *kgo.Client {
