@@ -71,11 +71,15 @@ func findBeginning(ctx context.Context, all contracts, name string, log horizon.
 		return "", finished, err
 	}
 	var had time.Time
+	switch last := all.reports[name]; { // it reports when it gets a message
+	case last.Settings.Front != "messages" || last.Settings.Topics != topic:
+	case fact.Topic == topic: // its mark tells topics apart, so only an empty one is left to find
+		had = time.Now().AddDate(1, 0, 0)
+	default:
+		had = last.At.Add(time.Minute)
+	}
 	if fact.Topic != topic {
 		fact = standing.Fact{}
-		if last := all.reports[name]; last.Settings.Front == "messages" && last.Settings.Topics == topic { // it reports when it gets a message
-			had = last.At.Add(time.Minute)
-		}
 	}
 	if lost, err = log.Lost(ctx, topic, had); err != nil {
 		return "", finished, err

@@ -189,6 +189,13 @@ func TestLoss_OfATopicThatWasMadeAgainStopsARebuild(t *testing.T) {
 		b.history(r, 8).stop()
 		require.NoError(t, b.producer.Remove(t.Context(), b.topic()))
 		b.until("the topic is made again", func() bool { return b.producer.Make(t.Context(), b.topic()) == nil })
+		b.until("the broker shows the new topic", func() bool {
+			if b.Broker != brokers.Kafka {
+				return true
+			}
+			all, err := b.kafka().ListTopics(t.Context(), b.topic())
+			return err == nil && all.Error() == nil && all[b.topic()].ID.String() != b.fact(billing).Mark.Topic
+		})
 		b.connect() // Kafka's client would keep the ID of the former topic
 		b.send(4)
 		b.refuses("has lost its beginning (it was made again)", r, rebuildOf(r))
