@@ -1,13 +1,17 @@
 package world
 
 import (
+	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/repair/census"
+	"github.com/oncebox/oncebox/store"
 )
 
 // program is what deployments change. Each process has a copy.
@@ -108,9 +112,39 @@ func (w *world) retire(step) {
 	}
 	w.skip(census.QuietAfter + time.Minute)
 	o := w.operatorAt(shop, nil)
-	o.do(repair.RetireConsumer{Name: "billing", Drop: true})
+	retirement := repair.RetireConsumer{Name: "billing", Drop: true}
+	if !o.heed(retirement) {
+		return
+	}
+	o.do(retirement)
 	w.ledger.notePause("billing", false)
 	w.change(&w.program.retired)
+}
+
+// heed reads the dry run of a retirement, and reports whether nothing speaks against it.
+func (o operator) heed(retirement repair.RetireConsumer) bool {
+	ctx := context.Background()
+	plan, _ := retirement.Plan(ctx, o.store) // the command itself shows a refusal
+	var said string
+	for _, one := range plan.Remarks {
+		said += one.Text(repair.Line) + "\n"
+	}
+	if o.tell("the dry run says: %q", said); strings.Contains(said, "let it finish first") {
+		return false
+	}
+	letters, err := o.store.Repairs.ListLetters(ctx, store.LetterQuery{Consumer: retirement.Name}, most)
+	check(err)
+	for _, one := range letters {
+		whole, err := o.store.Repairs.FindLetter(ctx, one.ID)
+		check(err)
+		if strings.Contains(said, "anything for letter "+dedup.ClaimID(one.ID).String()) {
+			o.ledger.intent(idIn(whole.Payload)).unpublished = true
+		}
+	}
+	for _, one := range o.ledger.intents { // they wait behind the first message of their type
+		one.unpublished = one.unpublished || one.Has("credit") && strings.Contains(said, "behind letter")
+	}
+	return true
 }
 
 // rekey changes the keys of orders. The operator first makes sure that no earlier message waits. A careless team just deploys the

@@ -51,9 +51,11 @@ const (
 	erasureDrops = "and messages that `erase --drop` removes, are never handled."
 	// Nor for one that was old enough to be among a loss, once `oncebox stuck` has named that.
 	lossIsSaid = "If the broker deletes messages that a consumer has not read, the service reports that until an operator answers."
+	// Nor is an event, if the retirement of a rebuilt consumer has named its letter.
+	unpublishedIsListed = "Retiring the earlier consumer lists its dead letters for which neither has published."
 )
 
-var exemptions = []string{withinRetention, stableKey, lettersArePassed, unhandledIsPassed, unknownWaits, abandons, erasureDrops, lossIsSaid}
+var exemptions = []string{withinRetention, stableKey, lettersArePassed, unhandledIsPassed, unknownWaits, abandons, erasureDrops, lossIsSaid, unpublishedIsListed}
 
 // audit is one comparison of the ledger with what has happened.
 type audit struct {
@@ -200,7 +202,7 @@ func (a *audit) checkInvoice(one *intent) {
 		a.expect(published == 0, revived, "the event of a dropped letter is published", one.Name)
 	case a.isGivenUp("billing", one), a.isGivenUp("billing-2", one), one.erased && a.program.rebuilt: // the other of the two may have published
 	case a.has("billing", one), a.has("billing-2", one):
-		a.owe(published > 0, "the event of a handled message is not published", "invoice", one)
+		a.owe(published > 0 || one.unpublished, "the event of a handled message is not published", "invoice", one)
 	}
 	if published > 0 && a.setup.Has("reminders") && !one.erased {
 		a.oweLine("reminding", one)

@@ -128,6 +128,7 @@ var knownFailures = []knownFailure{
 var mendedStories = []string{
 	"stop shop; send o1; sleep 240h",
 	"send o1 broken; drop billing; rebuild billing",
+	"open mall forever; send o1 unreadable; sleep 240h; rebuild billing; replace billing",
 	"rebuild billing; send o1 credit; sleep 240h; replace billing",
 	"open mall message-ids; send o1; sleep 40m; rekey billing; rebuild billing",
 	"open mall message-ids; rebuild billing; pause billing; backup shop; resume all; pause billing-2; send o1; wait 1m; resume all; restore shop; wait 1m",

@@ -44,6 +44,8 @@ type intent struct {
 	risk string
 	// deleted means that the broker may have deleted one of its messages unread, and lost that the operator has since given such up.
 	deleted, lost bool
+	// unpublished means that a retirement has named its letter as one for which nothing was published.
+	unpublished bool
 	// holds means that the shop has had HoldKey ever since an order was sent. passable has the consumers in which it has lost its turn.
 	holds    bool
 	passable map[string]bool
@@ -174,7 +176,6 @@ func (l *ledger) noteRisk(before time.Time, risk string) {
 // noteDeletion is for a consumer that had a backlog while the broker deleted the messages from before a time.
 func (l *ledger) noteDeletion(consumer string, before time.Time, isCertain bool) {
 	l.losses[consumer] = l.losses[consumer] || isCertain
-	l.noteRisk(before, "the broker has deleted a message unread")
 	for _, one := range l.intents {
 		one.deleted = one.deleted || !one.sent.After(before)
 	}

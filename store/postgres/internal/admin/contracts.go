@@ -88,8 +88,11 @@ func (s *Store) saveContract(ctx context.Context, contract store.Contract, aroun
 		sql = insertContract
 	}
 	args := append([]any{contract.Consumer, contract.Revision, contract.Terms}, more...)
-	err := s.db.Pipeline(ctx, db.Call{SQL: s.db.In(fmt.Sprintf(around, sql)), Args: args, Each: db.NoteRow(&saved)})
-	if err == nil && !saved {
+	// It is one statement, since an idle service sends it every minute. So it has the server's default isolation level.
+	err := s.db.Query(ctx, func(on db.Session) error {
+		return on.Rows(ctx, s.db.In(fmt.Sprintf(around, sql)), args, db.NoteRow(&saved))
+	})
+	if err == nil && !saved || db.SQLState(err) == db.SerializationFailure {
 		return fmt.Errorf("save contract: %w", store.ErrConflict)
 	}
 	return db.Unavailable("save contract", err)
