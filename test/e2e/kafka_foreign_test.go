@@ -105,7 +105,7 @@ func TestKafka_OnlyCommittedRecordsOfTransactionsAreDelivered(t *testing.T) {
 		require.Equal(t, fmt.Sprint(number), string(msg.Payload))
 		msg.Ack()
 	}
-	g.reaches(0, 11) // 6 records with a marker behind each; the last marker is read by nobody
+	g.reaches(0, 12) // 6 records with a marker behind each
 }
 
 func TestKafka_CompactedRecordsLeaveGapsThatNobodyWaitsFor(t *testing.T) {

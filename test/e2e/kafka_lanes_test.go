@@ -94,7 +94,7 @@ func TestKafkaLanes_FloorPassesTheGapsOfTransactions(t *testing.T) {
 	ackInTurn(t, messages, "a2")
 	g.reaches(0, records[2].Offset)
 	first["b1"].Ack()
-	g.reaches(0, records[3].Offset+1)
+	g.reaches(0, records[3].Offset+2) // beyond its marker
 }
 
 func TestKafkaLanes_OffsetThatIsResetIsReadAgainInOrder(t *testing.T) {
