@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -19,7 +20,8 @@ const sessionTimeout = 12 * time.Second
 // The broker's lower limit can be read only with a right to the cluster. But it checks the timeout of a request to join before it looks for
 // the member, so a member that it does not know finds out, and changes nothing.
 func (c *connection) sessionTimeoutFor(ctx context.Context, group string) time.Duration {
-	lazy, err := kgo.NewClient(c.config.Subscriber.Options...) // it connects to nothing
+	options := append(slices.Clone(c.config.Subscriber.Options), kgo.SeedBrokers(c.config.Subscriber.Brokers...))
+	lazy, err := kgo.NewClient(options...) // only a client shows what its options have set
 	if err != nil {
 		return 0
 	}

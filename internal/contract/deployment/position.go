@@ -23,6 +23,8 @@ import (
 const (
 	// lookTimeout bounds the look at one consumer.
 	lookTimeout = 10 * time.Second
+	// mostConflicts bounds its repeats. Where more processes look at once, they find what this one would.
+	mostConflicts = 3
 	// deployedWithin is the longest pause of a consumer that passes for a deployment.
 	deployedWithin = time.Hour
 )
@@ -104,29 +106,34 @@ func (r *Deployment) LookAtGap(ctx context.Context, c *Consumer) bool {
 // look updates the facts of consumers, and returns those for which that has worked. The consumers report an outage.
 func (r *Deployment) look(ctx context.Context, st *roles.Store, why occasion, consumers ...*Consumer) standing.Facts {
 	facts := make(standing.Facts)
+	if r.positions.broker == nil {
+		return facts
+	}
 	var all contracts
 	var now time.Time
-	for fresh := false; r.positions.broker != nil && len(consumers) > 0; {
+	for conflicts, isRead := 0, false; len(consumers) > 0; {
 		one := consumers[0]
 		asking, cancel := context.WithTimeout(ctx, lookTimeout)
 		var err error
-		if !fresh {
+		if !isRead {
 			all, now, err = readAt(asking, st, false)
 		}
-		if fresh = err == nil; fresh {
+		if isRead = err == nil; isRead {
 			err = r.lookAt(asking, st, why, one, all, now, facts)
 		}
 		isLate := asking.Err() != nil
-		if cancel(); errors.Is(err, store.ErrConflict) && !isLate { // another process has looked, or an operator has answered
-			fresh = false
+		cancel()
+		if errors.Is(err, store.ErrConflict) && conflicts < mostConflicts { // another process has looked, or an operator has answered
+			conflicts, isRead = conflicts+1, false
 			continue
 		}
 		if err != nil {
 			one.Logger.DebugContext(ctx, "service can't find out where a consumer stands", "consumer", one.Name, "error", err)
 		}
-		if consumers = consumers[1:]; isLate && why != running || !fresh {
+		if !isRead || isLate && why != running { // the others would fare no better
 			break
 		}
+		consumers, conflicts = consumers[1:], 0
 	}
 	return facts
 }
