@@ -86,7 +86,7 @@ type judge struct {
 	done                map[*intent][]*deployment
 	wasAside, wasUnread map[*sent]bool
 	lostPlace           map[*sent]bool   // it has failed without holding its key, so a redrive puts it at the end
-	gotHandler          map[*sent]bool   // it has left the lane of its type, for the end of that of its key
+	keptIn              map[*sent]string // the lane of its type's name, once it has left that for the end of the lane of its key
 	mayBeDone           map[*intent]bool // its outcome has been unknown
 }
 
@@ -94,7 +94,7 @@ func newJudge(logged func() string) *judge {
 	return &judge{
 		removed: map[*intent]bool{}, forestalled: map[*intent]*deployment{}, logged: logged, fates: map[*sent]fate{},
 		done: map[*intent][]*deployment{}, wasAside: map[*sent]bool{}, wasUnread: map[*sent]bool{}, mayBeDone: map[*intent]bool{},
-		lostPlace: map[*sent]bool{}, gotHandler: map[*sent]bool{},
+		lostPlace: map[*sent]bool{}, keptIn: map[*sent]string{},
 	}
 }
 
@@ -179,7 +179,9 @@ func (j *judge) look(now state) error {
 		j.wasAside[m], j.wasUnread[m] = j.wasAside[m] || w.aside(), j.wasUnread[m] || w.unread()
 		j.lostPlace[m] = j.lostPlace[m] || w.aside() && !w.unread()
 		was := j.before.waiting[m.uuid]
-		j.gotHandler[m] = j.gotHandler[m] || strings.Contains(was.Reason, "has no handler") && w.Lane != "" && w.Lane != was.Lane
+		if j.keptIn[m] == "" && strings.Contains(was.Reason, "has no handler") && w.Lane != "" && w.Lane != was.Lane {
+			j.keptIn[m] = cmp.Or(was.Lane, "none")
+		}
 		j.mayBeDone[m.intent] = j.mayBeDone[m.intent] || w.Letter && w.Class == dedup.ClassIndeterminate
 	}
 	for _, m := range j.messages[:j.acked] {
@@ -256,7 +258,7 @@ func (j *judge) passing(m, earlier *sent, is waiting) string {
 	switch {
 	case follows && was.Letter && was.aside() && own.Letter && own.aside() && !j.wasUnread[earlier] && !j.wasUnread[m]:
 		return "letters of one key were redriven out of order"
-	case follows && was.unread() && was.Lane != "" && was.Lane == own.Lane && !j.lostPlace[earlier] && (!j.gotHandler[earlier] || j.gotHandler[m]):
+	case follows && was.unread() && was.Lane != "" && was.Lane == own.Lane && !j.lostPlace[earlier] && (j.keptIn[earlier] == "" || j.keptIn[earlier] == j.keptIn[m]):
 		return "kept messages of one type have run out of order"
 	case j.wasAside[earlier]:
 		return ""
