@@ -226,7 +226,8 @@ func (w *wired) receiveCommand(msg *message.Message) error {
 
 // forEngine returns what the consumer's engine must know of the service. runs is [engine.Service].Runs.
 func (w *wired) forEngine(runs bool) engine.Service {
-	service := engine.Service{Runs: runs, Book: w.booker(), Gate: w.contract.Gate, Lineage: &w.contract.Lineage, Skips: &w.contract.Skips}
+	of := w.contract
+	service := engine.Service{Runs: runs, Book: w.booker(), Gate: of.Gate, Lineage: &of.Lineage, WasDropped: of.WasDropped, Skips: &of.Skips}
 	if w.takes() != commands {
 		return service
 	}

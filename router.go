@@ -19,7 +19,6 @@ import (
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/payload"
-	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -47,11 +46,7 @@ func (r *run) newRouter() (err error) {
 		protector, err := one.protector(r.db)
 		var chain []message.HandlerMiddleware
 		if err == nil {
-			service := one.forEngine(true)
-			service.WasDropped = func(ctx context.Context, left rebuild.Unfinished) (bool, error) {
-				return r.contracts.WasDropped(ctx, one.contract, left)
-			}
-			engine.CoreOf(protector).JoinService(service)
+			engine.CoreOf(protector).JoinService(one.forEngine(true))
 			chain, err = consumer.Chain(protector, consumer.ChainConfig{})
 		}
 		if err == nil { // the chain begins with the consumer, and its end notices middleware that retries or hides an error

@@ -122,6 +122,7 @@ func (r *run) work(ctx context.Context, stopReading func()) error {
 		handled = r.runRouter(ctx)
 		parts.Go(func() error { r.contracts.Renew(ctx); return nil })
 		parts.Go(func() error { r.contracts.Follow(ctx); return nil })
+		parts.Go(func() error { r.contracts.FollowDrops(ctx); return nil })
 		parts.Go(func() error { r.contracts.KeepPositions(ctx); return nil })
 	}
 	for _, one := range r.feeds {

@@ -152,9 +152,8 @@ type Service struct {
 	// Gate is closed while the consumer is paused. Lineage points to nil unless it is a rebuild, or has one.
 	Gate    *feedback.Gate
 	Lineage *atomic.Pointer[rebuild.Lineage]
-	// WasDropped is needed with a Lineage. It reports whether an operator has given a message up, and takes no connection that a
-	// handler could hold.
-	WasDropped func(context.Context, rebuild.Unfinished) (bool, error)
+	// WasDropped is needed with a Lineage. It reports, without I/O, whether an operator has given a message up.
+	WasDropped func(rebuild.Unfinished) bool
 	// Skips points to the time before which messages are not for the consumer, or to zero. It is set before the first message.
 	Skips *time.Time
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -94,16 +95,16 @@ func (c *Transactional) wasSent(ctx context.Context, of *rebuild.Lineage, d *del
 		old = old || !forgotten.IsZero() && stamp.Before(forgotten.Add(skew))
 		unfinished = unfinished || held != nil // a dead letter, or a deferred message
 		if held == nil {
-			left = append(left, rebuild.Unfinished{Consumer: name, Claim: claim.ID, Letters: c.unreadAt(name, i < len(of.Earlier)-1, d)})
+			left = append(left, rebuild.Unfinished{Claim: claim.ID, Letters: c.unreadAt(name, i < len(of.Earlier)-1, d)})
 		} else if held.Record.Status == dedup.Failed {
-			left = append(left, rebuild.Unfinished{Consumer: name, Claim: claim.ID, Failed: true})
+			left = append(left, rebuild.Unfinished{Claim: claim.ID})
 		}
 	}
 	if old && !unfinished && !stamp.IsZero() {
 		return true, nil
 	}
-	if dropped, err := c.anyDropped(ctx, left); dropped || err != nil {
-		return true, err
+	if slices.ContainsFunc(left, c.service.WasDropped) {
+		return true, nil
 	}
 	name := digest("oncebox lineage 1", of.Root)
 	claim.Consumer = c.identity
@@ -128,17 +129,6 @@ func (c *Transactional) leaveSigns(ctx context.Context, all []rebuild.Unfinished
 		}
 	}
 	return nil
-}
-
-// anyDropped asks outside the transaction that ctx carries.
-func (c *Transactional) anyDropped(ctx context.Context, all []rebuild.Unfinished) (dropped bool, err error) {
-	outside, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	defer context.AfterFunc(ctx, cancel)()
-	for i := 0; i < len(all) && !dropped && err == nil; i++ {
-		dropped, err = c.service.WasDropped(outside, all[i])
-	}
-	return dropped, err
 }
 
 // unreadAt returns [rebuild.Unfinished].Letters. If that consumer is a rebuild too, its letter may have the first timestamp.

@@ -36,11 +36,9 @@ type Lineage struct {
 
 // Unfinished is a message for which an earlier consumer has no completed claim.
 type Unfinished struct {
-	Consumer string
-	// Claim is the one that it has there, or would have. Failed means that it has one, and so has had a dead letter.
-	Claim  dedup.ClaimID
-	Failed bool
-	// Letters are the IDs that its dead letter would have if the consumer could not read it.
+	// Claim is the one that it has there, or would have.
+	Claim dedup.ClaimID
+	// Letters are the IDs that its dead letter would have if the consumer could not read it. It has none if its claim has failed.
 	Letters [][16]byte
 }
 

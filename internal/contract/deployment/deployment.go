@@ -72,6 +72,7 @@ type Consumer struct {
 	Lineage atomic.Pointer[rebuild.Lineage]
 
 	outset  *outset // nil if it has stored none
+	drops   drops
 	backlog horizon.Backlog
 	began   contract.Reading // the rules under which it began, once it has signed
 }

@@ -2,50 +2,135 @@ package deployment
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract/note"
+	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/standing"
 	"github.com/oncebox/oncebox/store"
 )
 
 // A rebuild publishes nothing for what an operator has given up. The audit trail keeps each drop for as long as its claim would be kept.
+// A handler's transaction may hold the only connection, so the trail is read beforehand: at the start, at a resume, and now and then.
 
-// mostEntries is more than the trail has for one claim.
-const mostEntries = 100
+// trailPage is the largest page of [store.Auditing].Trail.
+const trailPage = 1000
 
-// WasDropped reports whether an operator has dropped or erased a message at an earlier consumer of the rebuild c.
-//
-// What goes with the retirement of that consumer during the rebuild does not count: those are the messages that the rebuild takes over.
-func (r *Deployment) WasDropped(ctx context.Context, c *Consumer, left rebuild.Unfinished) (bool, error) {
-	at, err := lastDrop(ctx, r.Apart, left)
-	if err != nil || at.IsZero() {
-		return false, note.UnlessUnprepared(err)
-	}
-	earlier, err := lifecycle.ContractOf(ctx, r.Apart.Lifecycle, left.Consumer)
-	retired := earlier.Retired
-	return c.outset == nil || retired.Before(c.outset.Decided) || at.Before(retired), err
+// drops are those of the consumers that one rebuilds.
+type drops struct {
+	reading sync.Mutex           // guards newest, and is held while the trail is read
+	newest  map[string]time.Time // of the entries that were read, by consumer
+	ids     sync.Map             // has the [16]byte of each dropped claim, and of each dropped letter without one
 }
 
-// lastDrop returns when a message was dropped, or zero if it was not, or was redriven since.
-func lastDrop(ctx context.Context, st *roles.Store, left rebuild.Unfinished) (at time.Time, err error) {
-	which := store.TrailQuery{About: store.AboutClaim, ClaimID: left.Claim} // as a deferred message
-	if left.Failed {
-		which.About = store.AboutLetter
+// WasDropped reports whether an operator has dropped or erased a message at an earlier consumer of this rebuild.
+func (c *Consumer) WasDropped(left rebuild.Unfinished) bool {
+	return slices.ContainsFunc(append([][16]byte{left.Claim}, left.Letters...), func(id [16]byte) bool {
+		_, dropped := c.drops.ids.Load(id)
+		return dropped
+	})
+}
+
+// FollowDrops reads new drops until ctx ends, for each rebuild whose earlier consumer is not retired.
+func (r *Deployment) FollowDrops(ctx context.Context) {
+	isOpen := func(c *Consumer) bool {
+		of := c.Lineage.Load()
+		return of != nil && len(of.Earlier) > 0 && of.Until.IsZero()
 	}
-	var entries []store.TrailEntry
-	if st.Auditing != nil {
-		entries, err = st.Auditing.Trail(ctx, which, mostEntries)
+	for slices.ContainsFunc(r.Consumers, isOpen) && deadline.Sleep(ctx, standing.BusyEvery) {
+		asking, cancel := context.WithTimeout(ctx, askTimeout)
+		for _, one := range r.Consumers {
+			if isOpen(one) {
+				_ = one.readDrops(asking, r.Apart, one.Lineage.Load()) // the consumers report an outage
+			}
+		}
+		cancel()
 	}
-	entries = slices.DeleteFunc(entries, func(one store.TrailEntry) bool { return one.Verb == store.VerbReveal })
-	if len(entries) > 0 && entries[0].Verb == store.VerbDrop {
-		at = entries[0].At
+}
+
+// readAllDrops reads the drops for each rebuild in a state, before that is obeyed.
+func (r *Deployment) readAllDrops(ctx context.Context, st *roles.Store, state lifecycle.State) (err error) {
+	for _, one := range r.Consumers {
+		isResumed := one.Gate.IsClosed() && state.Paused[one.Name].IsZero()
+		if one.Lineage.Load() == nil || isResumed {
+			err = errors.Join(err, one.readDrops(ctx, st, state.LineageOf(one.Name)))
+		}
 	}
-	for i := 0; st.Drops != nil && i < len(left.Letters) && err == nil && at.IsZero(); i++ {
-		at, err = st.Drops.Dropped(ctx, left.Letters[i])
+	return err
+}
+
+// readDrops leaves out what has gone with the retirement of a consumer during the rebuild: those are the messages that the rebuild takes over.
+func (c *Consumer) readDrops(ctx context.Context, st *roles.Store, of *rebuild.Lineage) error {
+	if of == nil || st.Auditing == nil {
+		return nil
 	}
-	return at, err
+	d := &c.drops
+	d.reading.Lock()
+	defer d.reading.Unlock()
+	for _, name := range of.Earlier {
+		entries, err := trailSince(ctx, st.Auditing, name, d.newest[name])
+		if err != nil {
+			return note.UnlessUnprepared(err)
+		}
+		if len(entries) == 0 {
+			continue
+		}
+		earlier, err := lifecycle.ContractOf(ctx, st.Lifecycle, name) // a retirement saves it before it drops
+		if err != nil {
+			return err
+		}
+		isRetiredMeanwhile := c.outset != nil && !earlier.Retired.Before(c.outset.Decided)
+		for _, one := range entries {
+			if !isRetiredMeanwhile || one.At.Before(earlier.Retired) {
+				d.enter(one)
+			}
+		}
+		if d.newest == nil {
+			d.newest = make(map[string]time.Time)
+		}
+		d.newest[name] = entries[len(entries)-1].At
+	}
+	return nil
+}
+
+func (d *drops) enter(one store.TrailEntry) {
+	id := [16]byte(one.ClaimID)
+	if one.ClaimID.IsZero() {
+		id = one.Letter
+	}
+	switch one.Verb {
+	case store.VerbReveal:
+	case store.VerbDrop:
+		d.ids.Store(id, true)
+	default: // it may run again, as after a redrive
+		d.ids.Delete(id)
+	}
+}
+
+// trailSince returns the entries about a consumer's letters and claims, oldest first. It begins a minute early, since an entry is dated
+// before it commits.
+func trailSince(ctx context.Context, from store.Auditing, consumer string, since time.Time) (all []store.TrailEntry, err error) {
+	isOld := func(one store.TrailEntry) bool { return one.At.Before(since.Add(-time.Minute)) }
+	for _, about := range []store.Subject{store.AboutLetter, store.AboutClaim} {
+		for which := (store.TrailQuery{About: about, Consumer: consumer}); ; {
+			page, err := from.Trail(ctx, which, trailPage)
+			if err != nil {
+				return nil, err
+			}
+			if all = append(all, page...); len(page) < trailPage || isOld(page[trailPage-1]) {
+				break
+			}
+			which.Before, which.BeforeID = page[trailPage-1].At, page[trailPage-1].ID
+		}
+	}
+	all = slices.DeleteFunc(all, isOld)
+	slices.Reverse(all)
+	slices.SortStableFunc(all, func(a, b store.TrailEntry) int { return a.At.Compare(b.At) })
+	return all, nil
 }

@@ -38,6 +38,9 @@ func (r *Deployment) followOn(ctx context.Context, st *roles.Store) error {
 	defer cancel()
 	state, err := lifecycle.Read(reading, st.Lifecycle)
 	if err == nil {
+		err = r.readAllDrops(reading, st, state)
+	}
+	if err == nil {
 		r.obey(ctx, state)
 	}
 	return err

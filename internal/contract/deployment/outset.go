@@ -90,6 +90,9 @@ func (r *Deployment) begin(ctx context.Context, connection any) error {
 	if r.follows = can; !can {
 		return r.refusePaused(state)
 	}
+	if err := r.readAllDrops(ctx, r.Store, state); err != nil {
+		return mistake.Within("database", err)
+	}
 	r.obey(ctx, state)
 	var wait time.Duration
 	for _, one := range r.Consumers {

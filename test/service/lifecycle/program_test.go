@@ -103,6 +103,8 @@ type line struct {
 type setting struct {
 	Broker                      string
 	Unordered, OnSQL, OnMongoDB bool
+	// Connections limits the pool of database/sql, unless it is 0.
+	Connections int
 	// Defaults leaves Kafka and NATS as much patience with a silent process as a service does.
 	Defaults   bool
 	AckTimeout time.Duration
@@ -196,6 +198,7 @@ func (p program) run(ctx context.Context, log io.Writer) error {
 	if p.OnSQL {
 		db := stdlib.OpenDB(*p.pool.Config().ConnConfig)
 		defer db.Close()
+		db.SetMaxOpenConns(p.Connections)
 		return serve(ctx, p, log, oncebox.SQL(db, postgres.Config{Schema: p.Schema}), func(ctx context.Context, tx *sql.Tx, l line) error {
 			_, err := tx.ExecContext(ctx, writeLine, l.Consumer, l.Number, l.Account, l.Started, l.Redelivered)
 			return err

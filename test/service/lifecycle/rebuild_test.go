@@ -245,7 +245,7 @@ func (b *bed) leaveLetters(r role) (letters []store.StoredLetter) {
 
 func TestRebuild_SendsForTheLettersOfTheOriginalUnlessTheyWereDropped(t *testing.T) {
 	t.Parallel()
-	for name, in := range map[string]setting{"Postgres": onPostgres, "NATS": onNATS, "MongoDB": onMongoDB} {
+	for name, in := range map[string]setting{"Postgres": onPostgres, "NATS": onNATS, "MongoDB": onMongoDB, "one connection": {Broker: brokers.SQL, OnSQL: true, Connections: 1}} {
 		for _, drops := range []bool{false, true} {
 			t.Run(name+"/dropped="+strconv.FormatBool(drops), func(t *testing.T) {
 				b, r, want := setup(t, in), role{Name: billing, publishes: true}, span(1, 4)

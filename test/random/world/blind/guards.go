@@ -68,7 +68,7 @@ var guards = []guard{
 		{engine + "lineage.go", "if old && !unfinished", "old = false"},
 	}},
 	{"rebuild-dropped", "a rebuild publishes for a letter that was dropped", []cut{
-		{engine + "lineage.go", "if dropped, err := c.anyDropped(", "left = nil"},
+		{engine + "lineage.go", "if slices.ContainsFunc(left, c.service.WasDropped)", "left = nil"},
 	}},
 	{"loss", "nobody is told of messages that the broker has deleted unread", []cut{
 		{"internal/standing/standing.go", "if gap.Count > 0 || gap.Remade {", "gap = horizon.Gap{}"},
