@@ -35,7 +35,7 @@ func ForNeed(need triage.Need) NeedAdvice {
 		triage.LateEffects: {ListLetters{triage.Selection{Consumer: name, Prospect: store.Undone}}, nil,
 			"The saga has turned back, and a payment or a reservation may still stand. Undo it by hand."},
 		triage.LostMessages: {DryRun{AcknowledgeLoss{Consumer: name}}, []Advice{{IfMadeUp, AcknowledgeLoss{Consumer: name}}},
-			"They were never handled. Have their producer send them again: those that have a claim do not run twice. Then acknowledge the loss."},
+			"Have the producer send again only what your books lack: claims of that age may be swept. Then acknowledge the loss."},
 		triage.BacklogDrops: {ListConsumers{}, []Advice{{IfRemoved, RetireConsumer{Name: name}}},
 			"What the broker drops is never handled. Start more processes, or raise the broker's retention. If the consumer was removed, retire it."},
 		triage.GoneBack: {DryRun{BeginRestore{}}, []Advice{{IfDataLost, BeginRestore{}}, {IfNothingLost, EndRestore{}}},

@@ -16,6 +16,7 @@ type warning struct {
 	to *slog.Logger
 }
 
+// With keeps the ability to warn.
 func (w warning) With(fields watermill.LogFields) watermill.LoggerAdapter {
 	to := w.to
 	for name, value := range fields {
