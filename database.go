@@ -295,16 +295,16 @@ func (d database) prepare(ctx context.Context, migrate, needsFlow bool) error {
 // flowVersion is the migration that makes the tables of deferred messages and versions.
 const flowVersion = 10
 
-// apartConnections is enough for the console.
-const apartConnections = 2
+// The sizes of the pools beside the service's.
+const contractConnections, consoleConnections = 1, 2
 
 // apart returns a store whose queries take no connection from handlers, where the driver allows that. Its pool is nil otherwise, and
 // must be closed.
-func (d database) apart() (baseStore, *pgxpool.Pool, error) {
+func (d database) apart(connections int32) (baseStore, *pgxpool.Pool, error) {
 	if d.pool == nil {
 		return d.store, nil, nil
 	}
-	pool, err := beside.Pool(context.Background(), d.pool, apartConnections)
+	pool, err := beside.Pool(context.Background(), d.pool, connections)
 	if err != nil {
 		return nil, nil, err
 	}

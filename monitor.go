@@ -131,7 +131,7 @@ func (m *monitor) addConsole(db database, config Config) error {
 	if len(settings.Hosts) == 0 && isLoopback(config.Listen) { // against DNS rebinding
 		settings.Hosts = []string{"localhost", "127.0.0.1", "::1"}
 	}
-	st, pool, err := db.apart()
+	st, pool, err := db.apart(consoleConnections)
 	if err != nil {
 		return mistake.Within("Console", err)
 	}

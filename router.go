@@ -30,7 +30,7 @@ func (r *run) newRouter() (err error) {
 	if len(r.wired) == 0 {
 		return nil
 	}
-	apart, pool, err := r.db.apart()
+	apart, pool, err := r.db.apart(contractConnections)
 	r.contracts.Apart, r.apart = roles.Of(apart), pool
 	if err != nil {
 		return mistake.Within("database", err)

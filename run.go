@@ -79,7 +79,7 @@ type run struct {
 	wired     []*wired
 	contracts deployment.Deployment
 	signed    bool          // the store has the contracts
-	apart     *pgxpool.Pool // has the connections of contracts
+	apart     *pgxpool.Pool // has the connection of contracts
 	source    broker.Broker
 	broker    broker.Connection // to source
 	awaited   sync.Map          // the servers of which the log says that they are not up

@@ -6,12 +6,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/horizon"
 )
 
 const (
 	// IdleEvery is how often a process asks the broker about a consumer that has nothing to read.
-	IdleEvery = time.Minute
+	IdleEvery = contract.RenewEvery
 	// BusyEvery is how often it asks about any other.
 	BusyEvery = 15 * time.Second
 	// currentFor lets a process miss one look.

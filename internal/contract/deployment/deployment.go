@@ -26,7 +26,7 @@ const askTimeout = 30 * time.Second
 
 // Deployment is the consumers that one process runs. Set the fields before the methods that need them are called.
 type Deployment struct {
-	// Store is the service's. Apart is the same on connections of its own, for all that is asked after the start: a message that
+	// Store is the service's. Apart is the same on a connection of its own, for all that is asked after the start: a message that
 	// is looked at in advance holds one of the service's.
 	Store, Apart *roles.Store
 	// Consumers are those with a subscription of the service's.

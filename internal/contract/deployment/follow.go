@@ -56,7 +56,7 @@ func (r *Deployment) obey(ctx context.Context, state lifecycle.State) {
 		if !one.Gate.Set(paused) {
 			continue
 		}
-		if r.positions.lookSoon(); paused {
+		if r.positions.lookWith(reading{}); paused {
 			one.Logger.WarnContext(ctx, "consumer is paused: its messages wait", "consumer", one.Name, "since", since, "next", repair.Name(repair.ResumeConsumer{}))
 		} else {
 			one.Logger.InfoContext(ctx, "consumer is resumed", "consumer", one.Name)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract/note"
-	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/repair"
@@ -33,8 +32,14 @@ const (
 type positions struct {
 	broker  horizon.Watched // nil if it can't tell, or the store keeps no facts
 	process standing.Reader
-	woken   chan struct{} // has a value if a look is due at once
+	due     chan reading // has a value if a look is due at once
 	told    logs.Tally
+}
+
+// reading is the contracts at a time of the store's. The zero value means that they are still to be read.
+type reading struct {
+	all contracts
+	at  time.Time
 }
 
 // occasion is why a process looks.
@@ -51,31 +56,39 @@ const (
 func (r *Deployment) beginLooking(ctx context.Context, connection any) {
 	p := &r.positions
 	p.broker, _ = connection.(horizon.Watched)
-	p.process.ID, p.woken = rand.Text()[:8], make(chan struct{}, 1)
+	p.process.ID, p.due = rand.Text()[:8], make(chan reading, 1)
 	p.process.Host, _ = os.Hostname() // it is only shown
 	if _, hasLog := connection.(horizon.Log); hasLog {
-		r.look(ctx, r.Store, starting, r.Consumers...)
+		r.look(ctx, r.Store, starting, reading{}, r.Consumers...)
 	}
 }
 
-// lookSoon has [Deployment.KeepPositions] look at once.
-func (p *positions) lookSoon() {
+// lookWith has [Deployment.KeepPositions] look at once.
+func (p *positions) lookWith(read reading) {
 	select {
-	case p.woken <- struct{}{}:
+	case p.due <- read:
 	default:
 	}
 }
 
 // KeepPositions keeps the facts current until ctx ends. It also logs the progress of each rebuild, until that has caught up.
+// While all consumers are idle, it looks only after each sign of life, which has read the contracts anyway.
 func (r *Deployment) KeepPositions(ctx context.Context) {
 	caughtUp, busy := make(map[*Consumer]bool), time.Second
-	for pause := busy; r.positions.broker != nil && deadline.SleepOr(ctx, pause, r.positions.woken); {
-		facts := r.look(ctx, r.Apart, running, r.Consumers...)
-		busy, pause = min(2*busy, standing.BusyEvery), standing.IdleEvery
+	for again := time.After(busy); r.positions.broker != nil; {
+		var read reading
+		select {
+		case <-ctx.Done():
+			return
+		case <-again:
+		case read = <-r.positions.due:
+		}
+		facts := r.look(ctx, r.Apart, running, read, r.Consumers...)
+		busy, again = min(2*busy, standing.BusyEvery), nil
 		for _, one := range r.Consumers {
 			fact := facts[one.Name]
 			if !fact.IsIdle() {
-				pause = busy
+				again = time.After(busy)
 			}
 			if one.Outset.Rebuilds != "" && !caughtUp[one] {
 				caughtUp[one] = one.tellProgress(ctx, fact)
@@ -99,27 +112,25 @@ func (c *Consumer) tellProgress(ctx context.Context, fact standing.Fact) (caught
 
 // LookAtGap is for a subscriber that is about to pass deleted messages. It reports whether the loss is on record.
 func (r *Deployment) LookAtGap(ctx context.Context, c *Consumer) bool {
-	_, looked := r.look(ctx, r.Apart, atGap, c)[c.Name]
+	_, looked := r.look(ctx, r.Apart, atGap, reading{}, c)[c.Name]
 	return looked
 }
 
 // look updates the facts of consumers, and returns those for which that has worked. The consumers report an outage.
-func (r *Deployment) look(ctx context.Context, st *roles.Store, why occasion, consumers ...*Consumer) standing.Facts {
+func (r *Deployment) look(ctx context.Context, st *roles.Store, why occasion, read reading, consumers ...*Consumer) standing.Facts {
 	facts := make(standing.Facts)
 	if r.positions.broker == nil {
 		return facts
 	}
-	var all contracts
-	var now time.Time
-	for conflicts, isRead := 0, false; len(consumers) > 0; {
+	for conflicts, isRead := 0, !read.at.IsZero(); len(consumers) > 0; {
 		one := consumers[0]
 		asking, cancel := context.WithTimeout(ctx, lookTimeout)
 		var err error
 		if !isRead {
-			all, now, err = readAt(asking, st, false)
+			read.all, read.at, err = readAt(asking, st, false)
 		}
 		if isRead = err == nil; isRead {
-			err = r.lookAt(asking, st, why, one, all, now, facts)
+			err = r.lookAt(asking, st, why, one, read.all, read.at, facts)
 		}
 		isLate := asking.Err() != nil
 		cancel()

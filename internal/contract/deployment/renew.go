@@ -31,8 +31,9 @@ func (r *Deployment) Renew(ctx context.Context) {
 
 // RenewOnce gives one sign of life, and learns those of others.
 func (r *Deployment) RenewOnce(ctx context.Context) {
-	if now := r.amend(ctx, askTimeout, r.renew); !now.IsZero() {
-		r.peers.advance(now)
+	if read := r.amend(ctx, askTimeout, r.renew); !read.at.IsZero() {
+		r.peers.advance(read.at)
+		r.positions.lookWith(read)
 	}
 	r.Refresh(ctx)
 }
@@ -41,15 +42,15 @@ func (r *Deployment) RenewOnce(ctx context.Context) {
 func (r *Deployment) SignOff(ctx context.Context) {
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), noticeWithin)
 	defer cancel()
-	r.look(last, r.Apart, stopped, r.Consumers...)
+	r.look(last, r.Apart, stopped, reading{}, r.Consumers...)
 	r.amend(context.WithoutCancel(ctx), noticeWithin, func(ctx context.Context, all contracts, now time.Time) error {
 		return r.changeOwn(ctx, all, func(c *contract.Contract, w *Consumer) { c.Stop(w.Terms, now) })
 	})
 }
 
-// amend applies a change to the contracts until it meets no other, and returns the store's time then. After a failure that is
+// amend applies a change to the contracts until it meets no other, and returns what it has read. After a failure that is
 // zero: the consumers report an outage.
-func (r *Deployment) amend(ctx context.Context, timeout time.Duration, change func(context.Context, contracts, time.Time) error) time.Time {
+func (r *Deployment) amend(ctx context.Context, timeout time.Duration, change func(context.Context, contracts, time.Time) error) reading {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for len(r.Consumers) > 0 {
@@ -58,12 +59,12 @@ func (r *Deployment) amend(ctx context.Context, timeout time.Duration, change fu
 			err = change(ctx, all, now)
 		}
 		if err == nil {
-			return now
+			return reading{all, now}
 		} else if !errors.Is(err, store.ErrConflict) {
 			break
 		}
 	}
-	return time.Time{}
+	return reading{}
 }
 
 // changeOwn edits the contracts of the service's consumers, and notes the types that each has had.

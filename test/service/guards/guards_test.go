@@ -181,7 +181,7 @@ func passesATraceOn(b *bed) {
 	}
 }
 
-// takesFewConnections keeps to its pool, with two for its contracts and one that listens.
+// takesFewConnections keeps to its pool, with one for its contracts and two that listen: for the relay, and for topics in Postgres.
 func takesFewConnections(b *bed) {
 	b.fail(func(context.Context, string) error {
 		assert.LessOrEqual(b.t, b.count(`SELECT count(*) FROM pg_stat_activity WHERE application_name = $1`, b.consumer), connections+3)

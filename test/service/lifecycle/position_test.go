@@ -3,6 +3,7 @@ package lifecycle_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/standing"
@@ -221,6 +223,22 @@ CREATE TRIGGER stall BEFORE INSERT ON public.book FOR EACH ROW WHEN (NEW.number 
 		return err == nil && durable.CachedInfo().NumWaiting == 0
 	})
 	b.start(role{Name: billing}).says(lossLine)
+}
+
+func TestLoss_OfAMessageThatKeptFailingIsReported(t *testing.T) {
+	b := setup(t, settings["UnorderedNATS"])
+	p := b.start(role{Name: billing, edit: func(c *oncebox.Settings) { c.NoDefer, c.MaxAttempts = true, 2 }, before: func(_ context.Context, e Entry) error {
+		if e.Number == 2 {
+			return dedup.RetryAfter(errors.New("not yet"), time.Hour)
+		}
+		return nil
+	}})
+	b.send(4)
+	b.handles(billing, 1, 3, 4)
+	b.until("two looks have found it", func() bool { return b.fact(billing).Mark.Stuck })
+	b.emptyTopic()
+	p.says(lossLine)
+	require.EqualValues(t, 1, b.stands(0).Loss.Count)
 }
 
 func TestLoss_FromTheMiddleOfAStreamIsReported(t *testing.T) {

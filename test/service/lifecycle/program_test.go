@@ -54,6 +54,9 @@ const (
 	channels = "channels"
 	// witness is a consumer with a topic of its own, which is never paused.
 	witness = "witness"
+
+	glance = 100 * time.Millisecond
+	day    = 24 * time.Hour
 )
 
 func TestMain(m *testing.M) {
@@ -124,12 +127,14 @@ type role struct {
 	Name, Rebuilds string
 	// Folds keeps balances in place of the book.
 	Folds bool
+	// Publishes sends an event for each message.
+	Publishes bool
 
 	startNow, republish        bool
 	startAt                    time.Time
 	leased, batches, versioned bool
-	// publishes sends an event for each message. plans also starts a saga, and replaces the account's reminder.
-	publishes, plans bool
+	// plans starts a saga for each message, and replaces the account's reminder.
+	plans bool
 	// unreadable is a text for which the program's decoder refuses a payload.
 	unreadable string
 	before     func(context.Context, Entry) error
@@ -257,7 +262,7 @@ func add[Tx any](s *oncebox.Service[Tx], p program, r role, write func(context.C
 		if err == nil {
 			err = write(ctx, tx, l)
 		}
-		if err == nil && r.publishes {
+		if err == nil && r.Publishes {
 			err = oncebox.Publish(ctx, "events", []byte(strconv.Itoa(e.Number)))
 		}
 		if err == nil && r.plans {

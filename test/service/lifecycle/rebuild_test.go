@@ -16,6 +16,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/repair/erasure"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/testing/extent"
 	"github.com/oncebox/oncebox/store"
@@ -112,21 +113,21 @@ WHEN (NEW.consumer = '` + rebuilt + `' AND OLD.entries > ` + strconv.Itoa(entrie
 }
 
 func TestRebuild_SendsEachEventOnceSideBySide(t *testing.T) {
-	onEach(t, "Kafka NATS DatabaseSQL", func(_ *testing.T, b *bed) { sideBySide(b, role{Name: billing, publishes: true, plans: true}) })
+	onEach(t, "Kafka NATS DatabaseSQL", func(_ *testing.T, b *bed) { sideBySide(b, role{Name: billing, Publishes: true, plans: true}) })
 }
 
 func TestRebuild_SendsEachEventOnceInBatches(t *testing.T) {
 	t.Parallel()
 	for name, r := range map[string]role{
-		"HandleAll": {Name: billing, publishes: true, plans: true, batches: true},
-		"Batch":     {Name: billing, publishes: true, edit: func(c *oncebox.Settings) { c.Batch = 10 }},
+		"HandleAll": {Name: billing, Publishes: true, plans: true, batches: true},
+		"Batch":     {Name: billing, Publishes: true, edit: func(c *oncebox.Settings) { c.Batch = 10 }},
 	} {
 		t.Run(name, func(t *testing.T) { sideBySide(setup(t, onPostgres), r) })
 	}
 }
 
 func TestRebuild_OnMongoDB(t *testing.T) {
-	sideBySide(setup(t, onMongoDB), role{Name: billing, publishes: true})
+	sideBySide(setup(t, onMongoDB), role{Name: billing, Publishes: true})
 }
 
 // sideBySide has the original ahead, then both at once, and then the rebuild ahead.
@@ -152,7 +153,7 @@ func sideBySide(b *bed, r role) {
 }
 
 func TestRebuild_InPlaceSendsOnlyWhatThePausedOriginalHasNot(t *testing.T) {
-	b, r := setup(t, onNATS), role{Name: billing, publishes: true, plans: true, batches: true}
+	b, r := setup(t, onNATS), role{Name: billing, Publishes: true, plans: true, batches: true}
 	p := b.history(r, 20)
 	b.pause(p)
 	b.send(20)
@@ -164,7 +165,7 @@ func TestRebuild_InPlaceSendsOnlyWhatThePausedOriginalHasNot(t *testing.T) {
 }
 
 func TestRebuild_SendsNothingAgainWhoseClaimWasSwept(t *testing.T) {
-	b, r := setup(t, onPostgres), role{Name: billing, publishes: true}
+	b, r := setup(t, onPostgres), role{Name: billing, Publishes: true}
 	b.longAgo(func() { b.history(r, 20).stop() })
 	require.Zero(t, b.sweep(billing))
 	b.send(10)
@@ -174,7 +175,7 @@ func TestRebuild_SendsNothingAgainWhoseClaimWasSwept(t *testing.T) {
 }
 
 func TestRebuild_SendsWhatTheOriginalHasDeferredForLongerThanItsRetention(t *testing.T) {
-	b, r := setup(t, onPostgres), role{Name: billing, publishes: true}
+	b, r := setup(t, onPostgres), role{Name: billing, Publishes: true}
 	waiting := r
 	waiting.before = func(context.Context, Entry) error { return dedup.RetryAfter(errors.New("not yet"), time.Hour) }
 	waiting.edit = func(c *oncebox.Settings) { c.MaxAttempts = 2 }
@@ -192,7 +193,7 @@ func TestRebuild_SendsWhatTheOriginalHasDeferredForLongerThanItsRetention(t *tes
 }
 
 func TestRebuild_SendsTheBacklogOfAnOriginalThatWasStillInItsHistory(t *testing.T) {
-	b, r := setup(t, onPostgres), role{Name: billing, publishes: true}
+	b, r := setup(t, onPostgres), role{Name: billing, Publishes: true}
 	b.exec(`ALTER TABLE public.watermill_` + b.topic() + ` ALTER created_at SET DEFAULT now() - interval '1 day'`)
 	b.history(r, 10).stop()
 	b.send(10)
@@ -202,7 +203,7 @@ func TestRebuild_SendsTheBacklogOfAnOriginalThatWasStillInItsHistory(t *testing.
 }
 
 func TestRebuild_ThatIsEndedTooSoonSendsNothingAgain(t *testing.T) {
-	b, r := setup(t, onPostgres), role{Name: billing, publishes: true}
+	b, r := setup(t, onPostgres), role{Name: billing, Publishes: true}
 	b.history(r, 10).stop()
 	stalled := rebuildOf(r)
 	stalled.before = func(context.Context, Entry) error { return dedup.NotNow(errors.New("its table is not ready")) }
@@ -211,7 +212,7 @@ func TestRebuild_ThatIsEndedTooSoonSendsNothingAgain(t *testing.T) {
 SET terms = convert_to((convert_from(terms, 'UTF8')::jsonb || jsonb_build_object('retired', now()))::text, 'UTF8') WHERE name = $1`, billing)
 
 	b.exec(`ALTER TABLE public.watermill_` + b.topic() + ` ALTER created_at SET DEFAULT now() + interval '1 hour'`) // well after the end
-	b.start(role{Name: rebuilt, publishes: true})
+	b.start(role{Name: rebuilt, Publishes: true})
 	b.send(10)
 	b.handlesFrom(rebuilt, 1)
 	b.hasSentOnce(r)
@@ -248,7 +249,7 @@ func TestRebuild_SendsForTheLettersOfTheOriginalUnlessTheyWereDropped(t *testing
 	for name, in := range map[string]setting{"Postgres": onPostgres, "NATS": onNATS, "MongoDB": onMongoDB, "one connection": {Broker: brokers.SQL, OnSQL: true, Connections: 1}} {
 		for _, drops := range []bool{false, true} {
 			t.Run(name+"/dropped="+strconv.FormatBool(drops), func(t *testing.T) {
-				b, r, want := setup(t, in), role{Name: billing, publishes: true}, span(1, 4)
+				b, r, want := setup(t, in), role{Name: billing, Publishes: true}, span(1, 4)
 				for _, one := range b.leaveLetters(r) {
 					if drops {
 						want = []int{1, 4}
@@ -263,11 +264,34 @@ func TestRebuild_SendsForTheLettersOfTheOriginalUnlessTheyWereDropped(t *testing
 	}
 }
 
+func TestRebuild_SendsNothingForADeferredMessageThatWasErased(t *testing.T) {
+	b, r := setup(t, onPostgres), role{Name: billing, Publishes: true}
+	waiting := r
+	waiting.before = func(context.Context, Entry) error { return dedup.RetryAfter(errors.New("not yet"), time.Hour) }
+	waiting.edit = func(c *oncebox.Settings) { c.MaxAttempts = 2 }
+	p := b.start(waiting)
+	b.publish(b.topic(), Entry{1, 1, 1}, Entry{2, 4711, 1})
+	b.until("both are deferred", func() bool { return b.count(`SELECT count(*) FROM oncebox.inbox_deferred`) == 2 })
+	p.stop()
+
+	erase := repair.Erase{Order: repair.Order{Who: "ann", Why: "a request"}, Drop: true, Wait: -1}
+	var err error
+	erase.Person, err = erasure.NewPerson([]string{`"Account":4711`})
+	require.NoError(t, err)
+	_, err = erase.Do(t.Context(), roles.Of(b.store))
+	require.NoError(t, err)
+	require.Equal(t, 1, b.count(`SELECT count(*) FROM oncebox.inbox_deferred`))
+
+	b.start(rebuildOf(r))
+	b.handles(rebuilt, 1, 2)
+	require.Equal(t, []int{1}, b.events())
+}
+
 func TestRebuild_ARetirementListsWhatNeitherHasSent(t *testing.T) {
 	t.Parallel()
 	for name, isOld := range map[string]bool{"a young letter is sent for": false, "an old one is listed": true} {
 		t.Run(name, func(t *testing.T) {
-			b, r := setup(t, onPostgres), role{Name: billing, publishes: true}
+			b, r := setup(t, onPostgres), role{Name: billing, Publishes: true}
 			var letters []store.StoredLetter
 			want, listed := span(1, 4), []string(nil)
 			if isOld {
@@ -295,7 +319,7 @@ func TestRebuild_ARetirementListsWhatNeitherHasSent(t *testing.T) {
 
 func TestRebuild_GivesEventsTheIDsOfTheOriginal(t *testing.T) {
 	onEach(t, "Postgres DatabaseSQL", func(t *testing.T, b *bed) {
-		r := role{Name: billing, publishes: true, batches: true}
+		r := role{Name: billing, Publishes: true, batches: true}
 		ids := func() []string {
 			return query(b, pgx.RowTo[string], `SELECT message_id FROM oncebox.outbox ORDER BY convert_from(payload, 'UTF8')::int`)
 		}
@@ -310,7 +334,7 @@ func TestRebuild_GivesEventsTheIDsOfTheOriginal(t *testing.T) {
 }
 
 func TestRebuild_RepublishesIfAsked(t *testing.T) {
-	b, r := setup(t, onNATS), role{Name: billing, publishes: true}
+	b, r := setup(t, onNATS), role{Name: billing, Publishes: true}
 	b.history(r, 10)
 	r.republish = true
 	b.start(rebuildOf(r))
@@ -321,7 +345,7 @@ func TestRebuild_RepublishesIfAsked(t *testing.T) {
 }
 
 func TestRebuild_HasVersionsOfItsOwn(t *testing.T) {
-	b, r := setup(t, onNATS), role{Name: billing, versioned: true, publishes: true}
+	b, r := setup(t, onNATS), role{Name: billing, versioned: true, Publishes: true}
 	p := b.start(r)
 	b.publish(b.topic(), Entry{1, 7, 1}, Entry{2, 7, 3}, Entry{3, 7, 2}, Entry{4, 7, 4})
 	b.handles(billing, 1, 2, 4)
