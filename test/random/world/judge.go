@@ -73,12 +73,12 @@ func (w *world) judge() []fault {
 		for _, line := range w.books(db) {
 			a.lines[line]++
 			effect, id, _ := strings.Cut(line, " ")
-			a.expect(a.lines[line] != 2, doubled, twice(w.ledger.intent(id), "a line of "+effect+" is booked twice"), line)
+			a.expect(a.lines[line] != 2, doubled, withCause(w.ledger.intent(id), "a line of "+effect+" is booked twice"), line)
 		}
 	}
 	for _, one := range w.bank.statement() {
 		a.moved[one.String()]++
-		a.expect(a.moved[one.String()] != 2, doubled, twice(w.ledger.intent(one.id), "the bank makes a "+one.kind+" twice"), one.id)
+		a.expect(a.moved[one.String()] != 2, doubled, withCause(w.ledger.intent(one.id), "the bank makes a "+one.kind+" twice"), one.id)
 	}
 	for _, one := range w.ledger.intents {
 		if one.Has("split") {
@@ -110,8 +110,8 @@ func (w *world) judge() []fault {
 	return a.found
 }
 
-// twice returns the text of a doubled effect. It names a known cause, so that the entry for that hides no other.
-func twice(of *intent, text string) string {
+// withCause returns the text of a fault with its known cause, so that the entry for that hides no other.
+func withCause(of *intent, text string) string {
 	if of.retried {
 		return "after saga retry --restored, " + text
 	}
@@ -239,7 +239,7 @@ func (a *audit) checkPurchase(one *intent) {
 	switch {
 	case a.has("confirm", one):
 		a.owe(reserved > 0, "a confirmed purchase lacks a step", "reserve", one)
-		a.owe(charged > 0 || one.saga() == "layaway", "a confirmed purchase lacks a step", "charge", one)
+		a.owe(charged > 0 || one.saga() == "layaway", withCause(one, "a confirmed purchase lacks its payment"), "charge", one)
 		a.expect(len(one.paid) == one.payments(), doubled, "a purchase is confirmed with too few payments", one.Name)
 	case a.has("reject", one):
 		a.owe(reserved <= 0, "a step of a rejected purchase is not undone", "release", one)

@@ -108,8 +108,13 @@ var knownFailures = []knownFailure{
 		needs: "pause restore",
 		story: "backup shop; pause billing; restore shop; send o1",
 	}, {
+		what:  "saga retry --restored completes an instance whose lost run's compensation still waits in another database",
+		texts: []string{"after saga retry --restored, a confirmed purchase lacks its payment"},
+		needs: "payments-apart",
+		story: "open mall payments-apart; kill payments; checkout c2; restore payments late; restore shop",
+	}, {
 		what:  "saga retry --restored sends a command again that still waits for a retry, or in another database",
-		texts: []string{"after saga retry --restored"},
+		texts: []string{"after saga retry --restored, a line of", "after saga retry --restored, the bank makes"},
 		needs: "failing|flaky|depot-apart|payments-apart|answers-last",
 		story: "open mall depot-apart; backup shop; checkout c1 failing; restore shop; sleep 25h",
 	}, {
