@@ -30,6 +30,8 @@ import (
 // The saga gets the result of do; use struct{} for none. An error that is marked by [dedup.Permanent] rolls back and answers
 // "refused", with its text. So does a command that can't be decoded. Other errors are retried, and then make a dead letter.
 //
+// A command that has not begun when its step times out is refused, if its saga turns back then.
+//
 // undo runs only if do has taken effect, and gets its result. A command whose compensation has come never runs. Results are kept
 // for the consumer's Retention, which is at least 30 days, and must outlast the saga. A compensation that lacks its result is refused,
 // which parks the instance. For a command that is never undone, write HandleCommand[any](s, name, topic, do, nil).
@@ -195,7 +197,8 @@ func (w *wired) newReceiver(st *roles.Store, by engine.Holder) *receiver.Receive
 	}
 	return &receiver.Receiver{
 		Consumer: store.Consumer{Name: w.name, Retention: w.settings.Retention}, Engine: by, Store: st.Inbox, Results: results, AnswerTopic: w.settings.AnswerTopic,
-		Patient: w.takes() == commands && w.mayDefer && !w.settings.NoDefer,
+		StoreNow: c.storeNow,
+		Patient:  w.takes() == commands && w.mayDefer && !w.settings.NoDefer,
 		Within: func(ctx context.Context, command *message.Message) context.Context {
 			inside := w.scope
 			inside.message = command

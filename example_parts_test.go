@@ -2,6 +2,7 @@ package oncebox_test
 
 import (
 	"context"
+	"errors"
 	"log"
 	"net/http"
 	"os"
@@ -34,15 +35,24 @@ type (
 	Charged  struct{ Payment string }
 	Refund   struct{ OrderID string }
 	Refunded struct{ Refund string }
-	Paid     struct {
+	Settled  struct {
 		OrderID string `once:"key,nofingerprint"`
+		Status  string
 	}
 )
+
+func paid(_ *Order, e Settled) error {
+	if e.Status != "succeeded" {
+		return dedup.Permanent(errors.New("the payment has failed")) // turn back now, and not at the timeout
+	}
+	return nil
+}
 
 func ExampleAddSaga() {
 	var confirm, reject func(context.Context, pgx.Tx, *Order) error // your functions
 	keyOf := func(order string) dedup.Key { return dedup.Key{Scope: dedup.Global, ID: order} }
 	s := oncebox.New(oncebox.Postgres(os.Getenv("ONCEBOX_POSTGRES_DSN")), oncebox.Config{Broker: sqlqueue.Broker{}})
+	oncebox.Describe(s, oncebox.Type[Settled]{Name: "payment_intent.succeeded", Aliases: []string{"payment_intent.payment_failed"}})
 	checkout := oncebox.AddSaga(s, saga.Definition[Order]{
 		Name: "checkout",
 		Steps: []saga.Step[Order]{{
@@ -56,7 +66,7 @@ func ExampleAddSaga() {
 			Compensate: oncebox.Send(s, "till", func(o *Order) Refund { return Refund{o.ID} }),
 		}, {
 			Name: "paid", Timeout: 30 * time.Minute,
-			Do: oncebox.Await[Order](s, "clearing", "provider", func(e Paid) dedup.Key { return keyOf(e.OrderID) }, nil),
+			Do: oncebox.Await(s, "clearing", "provider", func(e Settled) dedup.Key { return keyOf(e.OrderID) }, paid),
 		}, {
 			Name: "confirm", Do: oncebox.Step(s, confirm),
 		}},

@@ -46,7 +46,8 @@ func (r *run) newRouter() (err error) {
 		protector, err := one.protector(r.db)
 		var chain []message.HandlerMiddleware
 		if err == nil {
-			engine.CoreOf(protector).JoinService(one.forEngine(true))
+			one.engine = engine.CoreOf(protector)
+			one.engine.JoinService(one.forEngine(true))
 			chain, err = consumer.Chain(protector, consumer.ChainConfig{})
 		}
 		if err == nil { // the chain begins with the consumer, and its end notices middleware that retries or hides an error

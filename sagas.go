@@ -14,7 +14,9 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/msgtype"
+	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/sagas/handle"
+	"github.com/oncebox/oncebox/internal/standing"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/outbox"
@@ -75,14 +77,19 @@ func (c *core) newRunner() (*saga.Runner, error) {
 	if !can {
 		return nil, lackForSagas(c.db.roles)
 	}
-	return c.runnerOn(st)
+	return c.runnerOn(st, c.holdsTimeout)
 }
 
-func (c *core) runnerOn(st saga.Store) (*saga.Runner, error) {
+// runnerOn returns a runner of all sagas. holds is [handle.Links].Holds.
+func (c *core) runnerOn(st saga.Store, holds func(context.Context, handle.Wait) (held, known bool)) (*saga.Runner, error) {
 	config := c.config.Sagas
 	config.Logger, config.OnEvent = cmp.Or(config.Logger, c.config.Logger), both(c.monitor.saga, config.OnEvent)
 	config.AnswerTopic, config.Tracer = c.answerTopic(), cmp.Or(config.Tracer, c.config.Tracer)
-	return saga.NewRunner(st, config, c.sagas...)
+	runner, err := saga.NewRunner(st, config, c.sagas...)
+	if err == nil {
+		handle.LinksOf(runner).Holds = holds
+	}
+	return runner, err
 }
 
 // Step returns an action that writes in tx, which commits with the instance's progress. It is [saga.Local], and may [Publish].
@@ -127,12 +134,15 @@ func commandOf[T, C any](c *core, topic string, command func(*T) C, receive func
 	made := saga.Command(func(ctx context.Context, data *T) (outbox.Message, error) {
 		return scope{of: c}.encode(ctx, topic, command(data), nil)
 	}, receive)
-	handle.Of(&made).Typed = true
+	facts := handle.Of(&made)
+	facts.Typed, facts.Topic = true, topic
 	return made
 }
 
-// Await returns an action that waits for an event, until the Timeout of its step. The saga then turns back. It adds a consumer of
-// that name, which takes events of type E from a topic as [Handle] does. Several steps may share it, if their types differ.
+// Await returns an action that waits for an event, until the Timeout of its step. The saga then turns back, once the events that have
+// reached the broker by then are handled. It adds a consumer of
+// that name, which takes events of type E from a topic as [Handle] does. Several steps of a saga may share it.
+// An event moves one step: the first that waits for its type, is not done, and whose key names the instance.
 //
 // key returns the key with which the event's instance was started, or the zero Key if the event is for none, which acks it. take
 // copies what the saga needs, and may be nil. If its error is marked by [dedup.Permanent], the saga turns back. Other errors are retried.
@@ -142,7 +152,7 @@ func commandOf[T, C any](c *core, topic string, command func(*T) C, receive func
 func Await[T, E, Tx any](s *Service[Tx], name, topic string, key func(event E) dedup.Key, take func(data *T, event E) error) saga.Action[T] {
 	of := reflect.TypeFor[E]()
 	event := &handle.Event{
-		Source: sourceOf(name, of),
+		Source: sourceOf(name, topic, of),
 		Key:    func(event reflect.Value) dedup.Key { return key(msgtype.As[E](event)) },
 		Take: func(data any, event reflect.Value) error {
 			if typed, is := data.(*T); is && take != nil {
@@ -151,7 +161,7 @@ func Await[T, E, Tx any](s *Service[Tx], name, topic string, key func(event E) d
 			return nil
 		},
 	}
-	var known bool // from another version of the saga
+	var known bool // from another step, or another version of the saga
 	s.add(func() error {
 		sub := s.subscriberOf(name)
 		known = sub != nil && sub.topic == topic && sub.takes() == events && slices.ContainsFunc(sub.handlers, func(one handler) bool { return msgtype.Base(one.of) == msgtype.Base(of) })
@@ -167,17 +177,53 @@ func Await[T, E, Tx any](s *Service[Tx], name, topic string, key func(event E) d
 	return made
 }
 
-func sourceOf(consumer string, of reflect.Type) handle.Source {
-	return handle.Source{Consumer: consumer, Type: msgtype.Base(of)}
+func sourceOf(consumer, topic string, of reflect.Type) handle.Source {
+	return handle.Source{Consumer: consumer, Topic: topic, Type: msgtype.Base(of)}
 }
 
 // deliverEvent gives an event to its instance, or has it come again.
 func (c *core) deliverEvent(ctx context.Context, from handle.Source, event reflect.Value) error {
 	runner, err := c.runner()
 	if err == nil {
-		err = handle.Events(runner)(ctx, from, event)
+		err = handle.LinksOf(runner).Deliver(ctx, from, event)
 	}
-	return waitsIfEarly(err)
+	switch {
+	case !errors.Is(err, store.ErrNoSaga):
+		return waitsIfEarly(err)
+	case c.mayStartLate():
+		return engine.Waits(errors.New("it has no instance, and a consumer that may start one is paused or behind"), standing.BusyEvery)
+	}
+	return engine.Stray(err)
+}
+
+// mayStartLate reports whether a consumer of the program's own handlers is paused or behind.
+func (c *core) mayStartLate() bool {
+	r := c.running.Load()
+	return r != nil && slices.ContainsFunc(r.wired, func(one *wired) bool {
+		return one.takes() != events && one.takes() != answers && one.contract.IsBehind()
+	})
+}
+
+// orderOfEvents returns the ordering keys for a consumer of [Await]. By them a timeout finds the deferred events of its step.
+func (c *core) orderOfEvents(w *wired) func(*message.Message) string {
+	return func(msg *message.Message) string {
+		return w.dispatcher.OrderingKeyBy(msg, func(index int, event reflect.Value) string {
+			runner, err := c.runner()
+			if err != nil {
+				return ""
+			}
+			return handle.LinksOf(runner).OrderingKey(sourceOf(w.name, w.topic, w.handlers[index].of), event)
+		})
+	}
+}
+
+// keyOfAnswer is its ID. Receivers of release d158059e and earlier give both outcomes of a command the same.
+func keyOfAnswer(answer *message.Message) (dedup.Key, error) {
+	key, err := consumer.MessageUUID().Key(answer)
+	if err == nil && answer.Metadata[address.Outcome] == address.Refused {
+		key.ID = dedup.CopyMessageID(key.ID, address.Refused)
+	}
+	return key, err
 }
 
 func waitsIfEarly(err error) error {
@@ -191,7 +237,7 @@ func waitsIfEarly(err error) error {
 func (c *core) fitEvents(w *wired) error {
 	var wrong []error
 	for _, one := range w.handlers {
-		isAwaited := func(of sagaFacts) bool { return slices.Contains(of.sources, sourceOf(w.name, one.of)) }
+		isAwaited := func(of sagaFacts) bool { return slices.Contains(of.sources, sourceOf(w.name, w.topic, one.of)) }
 		if !c.wrongSaga && !slices.ContainsFunc(c.sagaFacts, isAwaited) {
 			wrong = append(wrong, fmt.Errorf("Await: no step of a saga waits for %v", one.of))
 		}

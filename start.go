@@ -70,6 +70,7 @@ func (r *run) wireConsumers() (err error) {
 	r.wired, err = r.wire()
 	r.contracts.Store, r.contracts.Firsts, r.contracts.Logger = r.db.roles, r.firsts, r.config.Logger
 	for _, one := range r.wired {
+		r.describeForSagas(one)
 		r.contracts.Consumers = append(r.contracts.Consumers, one.contract)
 	}
 	return err

@@ -25,6 +25,7 @@ import (
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/internal/rehearsal"
+	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/sagas/receiver"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/internal/text/spelling"
@@ -77,7 +78,7 @@ func (c *core) takeApart() (parts rehearsal.Service, err error) {
 	for _, one := range c.sagaFacts {
 		parts.Sagas = append(parts.Sagas, rehearsal.Saga{Name: one.name, Awaits: one.awaits})
 	}
-	parts.Store, parts.NewRunner = c.db.store, c.runnerOn
+	parts.Store, parts.NewRunner, parts.Within = c.db.store, c.runnerOn, scope{of: c}.in
 	return parts, nil
 }
 
@@ -128,6 +129,7 @@ type wired struct {
 	receives        bool
 	receiver        *receiver.Receiver
 	warnedOfCommand atomic.Bool
+	engine          *engine.Core // is set once it is on the router
 }
 
 // wireOne combines a consumer's handlers with its settings.
@@ -155,7 +157,10 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 // fitSettings completes the settings for the kind of a consumer's handlers, and refuses those that don't suit it.
 func (c *core) fitSettings(sub *subscriber, settings *Settings) (wrong error) {
 	if settings.Key == nil && sub.takes() == answers {
-		settings.Key = consumer.MessageUUID()
+		settings.Key = consumer.KeyFunc(keyOfAnswer)
+	}
+	if settings.Defer.OrderingKey == nil && sub.takes() == answers {
+		settings.Defer.OrderingKey = func(answer *message.Message) string { return address.OrderingKeyOf(answer.Metadata) }
 	}
 	if (sub.takes() == answers || sub.takes() == events) && settings.Isolation > sql.LevelReadCommitted {
 		wrong = errors.New("Isolation: the steps of a saga are READ COMMITTED; name the other consumers in Configure")
@@ -182,7 +187,7 @@ func (c *core) wireReading(w *wired) (wrong error) {
 		w.settings.Defer.OrderingKey = compensationsApart(w.settings.Defer.OrderingKey)
 	case events:
 		wrong = errors.Join(wrong, c.fitEvents(w))
-		w.settings.Defer.OrderingKey = func(*message.Message) string { return "" } // an early one must not hold up the event of an earlier step
+		w.settings.Defer.OrderingKey = c.orderOfEvents(w)
 	}
 	return wrong
 }
@@ -317,6 +322,9 @@ func (w *wired) protector(db database) (made protector, err error) {
 
 // handle is the consumer's handler, without its Middleware.
 func (w *wired) handle(msg *message.Message) ([]*message.Message, error) {
+	if w.receives {
+		w.noteStep(msg)
+	}
 	if w.takes() == commands {
 		return nil, w.receiveCommand(msg)
 	}

@@ -61,7 +61,7 @@ func (v *visit) subscriber(l look, name string, signed *contract.Contract) subsc
 		one.Topic = last.Topic
 	}
 	if own, is := l.pauses[name]; is {
-		one.Since, one.Outlook = own.Since, own.Outlook(l.Now)
+		one.Since, one.Outlook = own.Since, outlookOf(own, l.Now)
 		one.Offers = []offer{v.offer(offer{
 			Action: Pause, Label: "Resume " + name, Then: afterResume, Commands: []string{v.order(repair.ResumeConsumer{Consumer: name})},
 			Fields: map[string]string{"consumer": name, "since": exact(own.Since)},
@@ -69,11 +69,18 @@ func (v *visit) subscriber(l look, name string, signed *contract.Contract) subsc
 	} else if one.Refusal = lifecycle.MayPause(signed, l.Now); one.Refusal == nil {
 		one.Offers = []offer{v.offer(offer{
 			Action: Pause, Label: "Pause " + name, Commands: []string{v.order(repair.PauseConsumer{Consumer: name})},
-			Then:   afterPause + " If you pause it now, " + triage.Facts{Whole: l.Overview, Standings: l.standings}.PauseOf(name, signed, l.Now).Outlook(l.Now) + ".",
+			Then:   afterPause + " If you pause it now, " + outlookOf(triage.Facts{Whole: l.Overview, Standings: l.standings}.PauseOf(name, signed, l.Now), l.Now) + ".",
 			Fields: map[string]string{"consumer": name},
 		})}
 	}
 	return one
+}
+
+func outlookOf(pause triage.Pause, now time.Time) string {
+	if sagas := pause.ForSagas(now); sagas != "" {
+		return pause.Outlook(now) + "; " + sagas
+	}
+	return pause.Outlook(now)
 }
 
 const (

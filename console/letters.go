@@ -194,6 +194,9 @@ func (v *visit) letter(ctx context.Context) error {
 	if body.Outlook, err = v.outlook(ctx, share, named, map[string]string{"letter": id.String()}); err != nil {
 		return err
 	}
+	if body.Outlook.Undoing, err = triage.UndoingOf(ctx, v.roles, letter); err != nil {
+		return err
+	}
 	if !letter.ClaimID.IsZero() {
 		story, err := triage.StoryOf(ctx, v.roles, letter.ClaimID)
 		if err != nil {

@@ -16,6 +16,8 @@ import (
 // outlook is what a redrive would do with letters of one prospect, and what can be done with them.
 type outlook struct {
 	triage.Share
+	// Undoing is set for a single letter.
+	Undoing triage.Undoing
 	// Until is when the first forecast expires. Kept is the longest time that a message is held back.
 	Until   time.Time
 	Kept    time.Duration

@@ -123,6 +123,8 @@ type action struct {
 	send    func(ctx context.Context, data []byte) (outbox.Message, []byte, error)
 	receive func(ctx context.Context, data []byte, answer *message.Message) ([]byte, error)
 	lay     func(data, answer []byte) ([]byte, error)
+	// topic is that of a typed command.
+	topic string
 	// event is nil unless it waits for one, which it then gives to take.
 	event *handle.Event
 	take  func(data []byte, event reflect.Value) ([]byte, error)
@@ -130,7 +132,7 @@ type action struct {
 
 func (a Action[T]) untyped(maxBytes int) action {
 	return action{
-		kind: a.kind, by: a.by, event: a.event(),
+		kind: a.kind, by: a.by, event: a.event(), topic: handle.Of(&a.inService).Topic,
 		take: func(data []byte, event reflect.Value) ([]byte, error) {
 			return edit(data, maxBytes, func(typed *T) error { return a.event().Take(typed, event) })
 		},

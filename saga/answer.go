@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
@@ -20,6 +20,7 @@ import (
 // answer it returns [ErrNotAwaited] or [store.ErrNoSaga], marked with [dedup.Permanent]. Wrap it with a consumer on
 // the same store, so that answers are applied in the claim's transaction and unexpected ones are dead-lettered with
 // the reason. A late answer from oncebox.HandleCommand is acked instead, since its compensation undoes whatever it has done.
+// For an answer that contradicts an earlier one, the saga undoes what has now happened, if it can.
 //
 // If the runner does not know the instance's saga, or has only older versions of it, the error is marked with
 // [dedup.NotNow]: the answer is redelivered until it reaches a process that has the definition.
@@ -59,6 +60,7 @@ func (r *Runner) answer(ctx context.Context, msg *message.Message) error {
 		}
 	}
 	replayed := restored.Replays() && restored.Doubts(to.BeganAt())
+	in := lateAnswer{Message: msg, to: to, said: out, isRestored: restored.Doubts(to.BeganAt())}
 	err = r.apply(ctx, to.Instance, func(ctx context.Context, d *definition, current store.Saga) (_ outcome, err error) {
 		to, out := to, out
 		if replayed = replayed && d.isOfLostRun(current, to); replayed && to.Began != began(current) {
@@ -70,7 +72,10 @@ func (r *Runner) answer(ctx context.Context, msg *message.Message) error {
 					return met, err
 				}
 			}
-			return out, d.plan.unawaited(current, to, out.what, msg.Metadata[address.Guarded] != "")
+			if d.plan.index(to.Step) < 0 || to.Began != began(current) || !d.plan.hasPassed(current.SagaState, to) { // after a restore it may be awaited later
+				return out, ErrNotAwaited
+			}
+			return r.takeLate(ctx, d, current, in)
 		}
 		if out.what == succeeded && current.Unreadable != nil {
 			return out, dedup.NotNow(current.Unreadable)
@@ -85,8 +90,15 @@ func (r *Runner) answer(ctx context.Context, msg *message.Message) error {
 		failpoint.Hit(failpoint.SagaAnswered)
 		return out, err
 	})
-	if replayed && restored.Open && errors.Is(err, store.ErrNoSaga) { // its cause may be replayed later
+	if undo, is := errors.AsType[*mustUndoError](err); is {
+		return r.undoLate(ctx, undo, in)
+	}
+	switch {
+	case !errors.Is(err, store.ErrNoSaga):
+	case replayed && restored.Open: // its cause may be replayed later
 		return fmt.Errorf("%w: %w", err, comesEarly(restored.Until))
+	case time.Since(to.BeganAt()) > r.known.retentionOf(msg.Metadata[address.Saga]):
+		return fmt.Errorf("%w\n%w", err, letter.ErrSwept)
 	}
 	return err
 }
@@ -94,27 +106,9 @@ func (r *Runner) answer(ctx context.Context, msg *message.Message) error {
 // errNoResult parks an instance that needs the result of a command which an operator has completed.
 var errNoResult = errors.New("an operator has recorded that the command has taken effect, so the step lacks its result: mark it as done to go on without that")
 
-// errHarmless rolls back the change for an answer that is acked although its instance has passed the step.
-var errHarmless = errors.New("answer is late, and does no harm")
-
-// unawaited returns the error for an answer that is not for the instance's current action. guarded is [address.Guarded].
-func (p plan) unawaited(current store.Saga, to address.Address, what event, guarded bool) error {
-	at, now := p.index(to.Step), p.index(current.Step) // the latter is -1 at the end
-	switch undone := current.Status == store.SagaRolledBack || current.Undoing && now < at; {
-	case at < 0 || to.Began != began(current) || !hasPassed(current.SagaState, now-at, to): // after a restore it may be awaited later
-		return ErrNotAwaited
-	case what == refused && to.Undo == 0 && slices.Contains(current.Done, store.DoneStep{Name: to.Step, Generation: to.Generation}):
-		return fmt.Errorf("%w: %w", letter.ErrRefusedAfterAll, ErrNotAwaited)
-	case guarded:
-		return errHarmless
-	case undone && what == succeeded && to.Undo == 0 && p[at].Undo != "":
-		return fmt.Errorf("%w: %w", letter.ErrAfterUndoing, ErrNotAwaited)
-	}
-	return fmt.Errorf("%w\n%w", ErrNotAwaited, letter.ErrNeedless)
-}
-
-// hasPassed reports whether an instance will never await an action again. ahead is how many steps it is beyond that action's.
-func hasPassed(state store.SagaState, ahead int, action address.Address) bool {
+// hasPassed reports whether an instance will never await an action again.
+func (p plan) hasPassed(state store.SagaState, action address.Address) bool {
+	ahead := p.index(state.Step) - p.index(action.Step)
 	switch {
 	case state.Status.Ended():
 		return true

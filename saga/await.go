@@ -18,15 +18,10 @@ import (
 // A step that waits for an event is like a command that is never sent, with the event as its answer. An instance stores no event
 // before its step: the event's consumer keeps it until then. So one that the instance never reaches is not lost with it.
 
-// awaiting is a step that waits for the events of a source, in the newest version of its saga that has one.
-type awaiting struct {
-	of *definition
-	*handle.Event
-}
-
-// sourcesOf returns the step for each source. The error names sources that several steps or sagas have.
-func sourcesOf(known versions) (map[handle.Source]awaiting, error) {
-	all := make(map[handle.Source]awaiting)
+// sourcesOf returns, for each source, the newest version of its saga that waits for its events. The error names a source that
+// several sagas have.
+func sourcesOf(known versions) (map[handle.Source]*definition, error) {
+	all := make(map[handle.Source]*definition)
 	for _, history := range known {
 		for _, d := range history {
 			for _, one := range d.steps {
@@ -34,48 +29,66 @@ func sourcesOf(known versions) (map[handle.Source]awaiting, error) {
 				if event == nil {
 					continue
 				}
-				if other, has := all[event.Source]; has && (other.of == d || other.of.name != d.name) {
-					return nil, fmt.Errorf("two steps wait for %v through consumer %q: give each a consumer with a name of its own", event.Source.Type, event.Source.Consumer)
+				if other, has := all[event.Source]; has && other.name != d.name {
+					return nil, fmt.Errorf("two sagas wait for %v through consumer %q: give each a consumer with a name of its own", event.Source.Type, event.Source.Consumer)
 				}
-				all[event.Source] = awaiting{d, event}
+				all[event.Source] = d
 			}
 		}
 	}
 	return all, nil
 }
 
+// errForOtherConsumer rolls back a change for an event that another consumer gives to its instance.
+var errForOtherConsumer = errors.New("another consumer has this event too")
+
 // errNotNeeded rolls back a change for an event that its instance has no step for.
 var errNotNeeded = errors.New("the instance's version does not wait for this event")
 
-// deliver is the runner's [handle.Deliver].
+// deliver is the runner's [handle.Links].Deliver.
 func (r *Runner) deliver(ctx context.Context, from handle.Source, event reflect.Value) error {
-	waits, known := r.sources[from]
+	newest, known := r.sources[from]
 	if !known {
 		return fmt.Errorf("event for a saga: no step waits for %v", from.Type)
 	}
-	key := waits.Key(event)
-	if key.ID == "" {
-		return nil
-	}
-	id, _, err := waits.of.identify(key)
+	instances, err := newest.instancesFor(from, event)
 	if err != nil {
 		return dedup.Permanent(fmt.Errorf("event for a saga: key: %w", err))
 	}
-	step := letter.Step{Saga: waits.of.name, Name: waits.of.plan[waits.of.stepFor(from)].Name, Instance: id}
-	err = r.apply(ctx, id, func(_ context.Context, d *definition, current store.Saga) (outcome, error) {
+	for _, id := range instances {
+		if err := r.deliverTo(ctx, id, from, event); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Runner) deliverTo(ctx context.Context, id dedup.ClaimID, from handle.Source, event reflect.Value) error {
+	newest := r.sources[from]
+	err := r.apply(ctx, id, func(_ context.Context, d *definition, current store.Saga) (outcome, error) {
 		return d.take(current, from, event)
 	})
-	switch {
-	case err == nil:
+	if err == nil {
 		return nil
+	}
+	steps := newest.stepsFor(id, from, event)
+	switch {
 	case errors.Is(err, errNotNeeded):
-		r.voice.unneeded.Log(ctx, r.config.Logger, slog.LevelInfo, step.Saga, "event is acked: its instance has an older version, which does not wait for it",
-			"saga", step.Saga, "instance", id.String())
+		r.voice.unneeded.Log(ctx, r.config.Logger, slog.LevelInfo, newest.name, "event is acked: its instance has an older version, which does not wait for it",
+			"saga", newest.name, "instance", id.String())
+		return nil
+	case errors.Is(err, errForOtherConsumer):
 		return nil
 	case errors.Is(err, letter.ErrLateEvent), errors.Is(err, errForeign):
 		err = dedup.Permanent(err)
 	}
-	return &stepError{step, fmt.Errorf("event for a saga: %w", err)}
+	if err = fmt.Errorf("event for a saga: %w", err); len(steps) == 0 { // its key changes from call to call
+		return err
+	}
+	if errors.Is(err, store.ErrNoSaga) && !newest.brings(steps, from) {
+		return nil
+	}
+	return &stepError{letter.Step{Saga: newest.name, Name: newest.plan[steps[0]].Name, Instance: id}, err}
 }
 
 // stepError names the step of an event, for its dead letter.
@@ -87,9 +100,80 @@ type stepError struct {
 func (e *stepError) Error() string { return e.step.Into(e.err.Error()) }
 func (e *stepError) Unwrap() error { return e.err }
 
-// stepFor returns the index of the step that waits for the events of a source, or -1.
-func (d *definition) stepFor(from handle.Source) int {
-	return slices.IndexFunc(d.steps, func(one step) bool { return one.do.event != nil && one.do.event.Source == from })
+// instancesFor returns those that the steps of a source name for an event. There is one, or none, unless their keys differ.
+func (d *definition) instancesFor(from handle.Source, event reflect.Value) (all []dedup.ClaimID, err error) {
+	for _, one := range d.steps {
+		if waits := one.do.event; waits == nil || waits.Source != from {
+			continue
+		}
+		id, err := d.instanceFor(one.do.event, event)
+		if err != nil {
+			return nil, err
+		}
+		if !id.IsZero() && !slices.Contains(all, id) {
+			all = append(all, id)
+		}
+	}
+	return all, nil
+}
+
+// instanceFor returns zero if the event is for none.
+func (d *definition) instanceFor(waits *handle.Event, event reflect.Value) (id dedup.ClaimID, err error) {
+	if key := waits.Key(event); key.ID != "" {
+		id, _, err = d.identify(key)
+	}
+	return id, err
+}
+
+// stepsLike returns the indices of the steps that wait for the events of a source, through whichever consumer.
+func (d *definition) stepsLike(from handle.Source) (all []int) {
+	for i, one := range d.steps {
+		if one.do.event != nil && one.do.event.Source.IsLike(from) {
+			all = append(all, i)
+		}
+	}
+	return all
+}
+
+// stepsFor returns those of stepsLike that would take an event for an instance. A single one is not asked: the newest version has the say.
+func (d *definition) stepsFor(id dedup.ClaimID, from handle.Source, event reflect.Value) []int {
+	all := d.stepsLike(from)
+	if len(all) == 1 {
+		return all
+	}
+	return slices.DeleteFunc(all, func(at int) bool {
+		named, _ := d.instanceFor(d.steps[at].do.event, event) // its own consumer reports a wrong key
+		return named != id
+	})
+}
+
+// brings reports whether a source is to give an event to one of the steps that would take it.
+//
+// Invariant: one claim moves one step, so of the consumers that have an event only the first step's does.
+func (d *definition) brings(steps []int, from handle.Source) bool {
+	return d.steps[steps[0]].do.event.Source == from
+}
+
+// orderingKey is the runner's [handle.Links].OrderingKey. An early event must not hold up that of an earlier step.
+func (r *Runner) orderingKey(from handle.Source, event reflect.Value) string {
+	newest := r.sources[from]
+	if newest == nil {
+		return ""
+	}
+	instances, _ := newest.instancesFor(from, event) // the handler reports that
+	if len(instances) == 0 {
+		return ""
+	}
+	steps := newest.stepsFor(instances[0], from, event)
+	if len(steps) == 0 {
+		return ""
+	}
+	return newest.orderingKey(instances[0], steps[0])
+}
+
+// orderingKey is that of the events for an instance that a step is the first to take.
+func (d *definition) orderingKey(id dedup.ClaimID, step int) string {
+	return dedup.JoinParts(id.String(), d.plan[step].Name)
 }
 
 // The bounds of an early event's pause. It grows while the instance stands still.
@@ -97,18 +181,27 @@ const shortestWait, longestWait = 250 * time.Millisecond, 30 * time.Second
 
 // take returns what an event does to an instance.
 func (d *definition) take(current store.Saga, from handle.Source, event reflect.Value) (outcome, error) {
-	at := d.stepFor(from)
-	if at < 0 {
+	steps := d.stepsFor(current.ID, from, event)
+	switch {
+	case !slices.ContainsFunc(steps, func(at int) bool { return d.steps[at].do.event.Source == from }):
 		return outcome{}, errNotNeeded
+	case !d.brings(steps, from):
+		return outcome{}, errForOtherConsumer
 	}
-	isDone := slices.ContainsFunc(current.Done, func(done store.DoneStep) bool { return done.Name == d.plan[at].Name })
+	var at int
+	var isDone bool
+	for _, at = range steps {
+		if isDone = slices.ContainsFunc(current.Done, func(done store.DoneStep) bool { return done.Name == d.plan[at].Name }); !isDone {
+			break
+		}
+	}
 	switch state := current.SagaState; {
-	case state.Status == store.SagaCompleted && !isDone:
+	case state.Status == store.SagaCompleted && !isDone && at == steps[0]:
 		return outcome{}, errNotNeeded
 	case d.plan.hasTurnedBack(state):
 		return outcome{}, fmt.Errorf("%w: it has turned back", letter.ErrLateEvent)
-	case isDone:
-		return outcome{}, fmt.Errorf("%w: the step is done", letter.ErrLateEvent)
+	case isDone, state.Status == store.SagaCompleted:
+		return outcome{}, letter.ErrSecondEvent
 	case state.Undoing || state.Step != d.plan[at].Name || !state.Sent:
 		pause := min(time.Since(current.ChangedAt), d.steps[at].timeout) / 4
 		return outcome{}, &handle.EarlyError{After: min(max(pause, shortestWait), longestWait)}

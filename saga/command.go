@@ -49,7 +49,7 @@ func asHeader(text string) string {
 }
 
 func answerTo(command *message.Message, payload []byte, what event) *message.Message {
-	answer := message.NewMessage(answerID(command), payload)
+	answer := message.NewMessage(answerID(command, what), payload)
 	maps.Copy(answer.Metadata, carry.Reply(command.Context(), command.Metadata))
 	for _, name := range address.Echoed() {
 		if value := command.Metadata.Get(name); value != "" {
@@ -60,13 +60,16 @@ func answerTo(command *message.Message, payload []byte, what event) *message.Mes
 	return answer
 }
 
-// answerID is the same each time the command is handled. If the command has lost its id on the way, its address
-// takes that place, or all such answers would have one id.
-func answerID(command *message.Message) string {
+// answerID is the same each time the command has that outcome. A restore may bring the other, which no broker must drop as a copy.
+// If the command has lost its id on the way, its address takes that place, or all such answers would have one id.
+func answerID(command *message.Message, what event) string {
 	id := command.UUID
 	if id == "" {
 		key, _ := CommandKey(command) // without an address the answer is refused anyway
 		id = key.ID
+	}
+	if what == refused {
+		return dedup.CopyMessageID(id, "refusal")
 	}
 	return dedup.CopyMessageID(id, "answer")
 }

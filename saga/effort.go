@@ -72,12 +72,10 @@ func (r *Runner) work(ctx context.Context, taken atHand) {
 		e.save(ctx, outcome{what: condemned, err: err})
 	case deaths >= r.config.MaxDeaths:
 		e.save(ctx, outcome{what: condemned, err: fmt.Errorf("%d processes have died at this step, or could not save it", deaths)})
-	case (taken.Awaiting && untouched || !taken.Awaiting && taken.Attempts > 0) && e.awaitsReplay(ctx):
-		e.postpone(ctx, whole.Pause)
 	case taken.Awaiting && untouched:
-		if e.save(ctx, outcome{what: overdue}) {
-			e.goOn(ctx)
-		}
+		e.timeOut(ctx)
+	case !taken.Awaiting && taken.Attempts > 0 && e.awaitsReplay(ctx):
+		e.postpone(ctx, whole.Pause)
 	case !taken.Awaiting:
 		e.goOn(ctx)
 	}

@@ -173,7 +173,7 @@ func (e *effort) holdTurn(ctx context.Context, out outcome) outcome {
 }
 
 // errUndoneMeanwhile is that of an answer which shows that an instance has completed wrongly.
-var errUndoneMeanwhile = fmt.Errorf("the run that a restore has lost has undone this step, and the instance has gone on: %w", ErrNotAwaited)
+var errUndoneMeanwhile = fmt.Errorf("the run that a restore has lost has undone this step, and the instance has gone on: %w", errContradicts)
 
 // isOfLostRun reports whether an answer is for the instance as it was before the restore. One that was started again has another time.
 // An earlier instance with its key was kept for the retention, so it is older.
@@ -195,7 +195,7 @@ func (r *Runner) meetLostRun(ctx context.Context, d *definition, current store.S
 			return out, errUndoneMeanwhile
 		}
 		return outcome{what: turned, note: noteUndone + to.Step}, nil
-	case !hasPassed(current.SagaState, now-at, to):
+	case !d.plan.hasPassed(current.SagaState, to):
 		return out, comesEarly(current.ChangedAt)
 	case to.Undo == 0 && said.what == succeeded && turnedBack && d.plan[at].Undo != "":
 		log, err := r.store.SagaLog(ctx, current.ID, longestLog)

@@ -90,8 +90,8 @@ func (e *effort) passOn(ctx context.Context) context.Context {
 	return ctx
 }
 
-// awaitsReplay reports whether a timeout or a retry must wait. An answer may be behind the replay, and a retry may depend on it.
+// awaitsReplay reports whether a retry is from the backup, and may depend on what is still to be replayed.
 func (e *effort) awaitsReplay(ctx context.Context) bool {
 	state, err := e.restores.Read(ctx, e.roles)
-	return err != nil || state.Open && (e.found.Awaiting || state.Doubts(e.found.ChangedAt))
+	return err != nil || state.Open && state.Doubts(e.found.ChangedAt)
 }

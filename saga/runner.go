@@ -26,7 +26,7 @@ type Runner struct {
 	config  RunnerConfig
 	voice   voice
 	pasts   map[string]*past // by saga
-	sources map[handle.Source]awaiting
+	sources map[handle.Source]*definition
 
 	restores whole.Watch
 }
@@ -61,7 +61,7 @@ func NewRunner(st Store, config RunnerConfig, sagas ...Runnable) (*Runner, error
 	if r.sources, err = sourcesOf(known); err != nil {
 		return nil, fmt.Errorf("new saga runner: %w", err)
 	}
-	r.forService = handle.RunnerOf(r.deliver)
+	*handle.LinksOf(r) = handle.Links{Deliver: r.deliver, OrderingKey: r.orderingKey, Deadlines: known.deadlines()}
 	for _, one := range sagas {
 		r.pasts[one.runnable().name] = new(past)
 	}

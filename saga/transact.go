@@ -92,6 +92,7 @@ func (e *effort) addressed(own map[string]string, current store.Saga) map[string
 	to.Began = cmp.Or(e.lost.began(), to.Began)
 	all := to.Onto(own)
 	all[address.Sent] = current.ChangedAt.UTC().Format(time.RFC3339)
+	e.addDeadline(all, current)
 	if headers.IsPlain(e.name) {
 		all[address.Saga] = e.name
 	}

@@ -63,6 +63,16 @@ func (v versions) of(found store.Saga) (*definition, error) {
 	return all.of(found)
 }
 
+// retentionOf returns that of a saga, or the longest of all if the name is not known.
+func (v versions) retentionOf(name string) (longest time.Duration) {
+	for other, all := range v {
+		if other == name || v[name] == nil {
+			longest = max(longest, all.newest().retention)
+		}
+	}
+	return longest
+}
+
 // errNewer says that an instance follows a newer definition than those that are known.
 var errNewer = errors.New("instance is newer than this process")
 

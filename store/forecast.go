@@ -167,7 +167,7 @@ func (s Standing) Prospect(letter StoredLetter) (Prospect, time.Time) {
 	switch {
 	case letter.Class == dedup.ClassKeyReused && claimed:
 		return KeyTaken, until
-	case s.Claim != nil && s.Claim.Undone, says(sagaletter.ErrAfterUndoing), says(sagaletter.ErrRefusedAfterAll), says(sagaletter.ErrLateEvent):
+	case s.Claim != nil && s.Claim.Undone, sagaletter.IsMissed(letter.Reason):
 		return Undone, until
 	case says(sagaletter.ErrNeedless):
 		return AlreadyDone, until

@@ -36,7 +36,8 @@ type Sagas interface {
 	// ListSagas returns up to limit (1 to 1000) instances of the named saga in the set's order, after skipping skip.
 	ListSagas(ctx context.Context, name string, which SagaSet, skip, limit int) ([]Saga, error)
 
-	// SagaLog returns up to limit (1 to 1000) of an instance's latest log entries, oldest first.
+	// SagaLog returns up to limit (1 to 1000) of an instance's latest log entries, oldest first. In the context of ChangeSaga it should
+	// need no extra connection.
 	SagaLog(ctx context.Context, id dedup.ClaimID, limit int) ([]SagaEntry, error)
 
 	// SaveSagaRules stores a definition's rules as JSON, so that operators can act on instances without the program.

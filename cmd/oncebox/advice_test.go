@@ -54,8 +54,8 @@ func TestAdvice_ForEachForecastIsACommand(t *testing.T) {
 			one := store.Forecast{Prospect: prospect, Letter: store.StoredLetter{ID: [16]byte{1}, DeadLetter: store.DeadLetter{ClaimID: dedup.ClaimID{2}, Reason: reason}}}
 			cause := triage.Cause{ID: triage.CauseID(one.Letter), Consumer: "billing", First: time.Now(), Last: time.Now()}
 			which := repair.Letters{Selection: cause.Selection(prospect)}
-			accepts(t, repair.ForLetter(st, one).Action)
-			require.NotContains(t, repair.LetterText(repair.ForLetter(st, one)), `--why ""`)
+			accepts(t, repair.ForLetter(st, one, triage.Undoing{}).Action)
+			require.NotContains(t, repair.LetterText(repair.ForLetter(st, one, triage.Undoing{})), `--why ""`)
 			accepts(t, repair.ForCause(st, one, which).Action)
 			for _, action := range repair.LetterActions(st, one, which) {
 				accepts(t, action)

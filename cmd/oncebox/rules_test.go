@@ -24,6 +24,7 @@ import (
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
+	"github.com/oncebox/oncebox/internal/standing"
 	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/metrics"
@@ -130,6 +131,10 @@ func (b *bed) causesInConsumers() []cause {
 		{triage.Braking, func() { b.report("accounts", time.Time{}, store.Settings{Braking: true}) }, nil},
 		{triage.Lagging, func() { b.report("archive", time.Now().Add(-time.Hour), store.Settings{}) }, nil},
 		{triage.ParkedSagas, func() { b.openSaga("checkout", store.SagaStuck) }, nil},
+		{triage.OverdueSagas, func() {
+			held := standing.Held{Sagas: []string{"checkout"}, Count: 2, Since: time.Now(), Until: time.Now(), Seen: time.Now().Add(time.Hour)}
+			require.NoError(b.t, standing.Of("clearing").Save(b.t.Context(), b.Store, standing.Fact{Held: held}, 0))
+		}, nil},
 		{triage.UntakenSagas, b.sql(`UPDATE oncebox.saga_timer SET due_at = due_at - interval '2 minutes'`), nil},
 	}
 }

@@ -32,7 +32,8 @@ type SagaCase[T any] struct {
 
 // SagaSurvives runs a saga with its receivers, one move at a time and without a broker. open is called once to record a run
 // without faults, and then for each scenario. Each step and each compensation gets duplicates and crashes. Each step is also
-// refused, unless it follows the pivot, and its command, its answer or its event comes after the timeout.
+// refused, unless it follows the pivot, and its command, its answer or its event comes after the timeout. Its receiver is paused past
+// the timeout. And the saga's service is down past the timeout, while the answer or the event lies in its topic: then it must complete.
 //
 // The instance must complete with the books of the first run, or roll back to the books that it began with. All that the services
 // publish goes to their consumers, except messages with a Delay. Timeouts and pauses take no time.
@@ -97,6 +98,8 @@ const (
 	lateCommand trouble = "late command"
 	lateAnswer  trouble = "late answer"
 	lateEvent   trouble = "late event"
+	pause       trouble = "pause"  // of the command's receiver, past the timeout
+	outage      trouble = "outage" // of the saga's service, past the timeout, while the answer or the event lies in its topic
 	duplicates  trouble = "duplicates"
 	crashes     trouble = "crashes"
 )
@@ -122,10 +125,10 @@ func (s *stage) troublesAt(at place) []trouble {
 		all = append(all, refusal)
 	}
 	if slices.Contains(s.commanded, at) {
-		return append(all, lateCommand, lateAnswer)
+		return append(all, lateCommand, lateAnswer, pause, outage)
 	}
 	if s.Events[at.step] != nil {
-		all = append(all, lateEvent)
+		all = append(all, lateEvent, outage)
 	}
 	return all
 }
@@ -134,7 +137,7 @@ func (s *stage) troublesAt(at place) []trouble {
 func (s *stage) judge(once any) {
 	s.t.Helper()
 	wanted, advice := once, "It has completed with other books than without a fault. Does a step or a receiver write outside its transaction, or call without a provider key?"
-	switch status, harmless := s.instance.Status, s.mishap.after == nil && (s.mishap.what == duplicates || s.mishap.what == crashes); {
+	switch status, harmless := s.instance.Status, s.mishap.after == nil && (s.mishap.what == duplicates || s.mishap.what == crashes || s.mishap.what == outage); {
 	case !status.Ended(), status == store.SagaRolledBack && harmless:
 		s.t.Errorf("The instance %s", s.story())
 		return

@@ -106,7 +106,7 @@ func (m *mall) shop() (*oncebox.Service[pgx.Tx], *saga.Saga[typedOrder]) {
 		}, {
 			Name: "confirm", Pivot: true,
 			Do: oncebox.Step(s, func(ctx context.Context, tx pgx.Tx, _ *typedOrder) error {
-				return enter(ctx, m.through(tx, "step"), "sold", 1)
+				return errors.Join(enter(ctx, m.through(tx, "step"), "sold", 1), oncebox.Publish(ctx, "sales", []byte("sold")))
 			}),
 		}, {
 			Name: "ship", Do: oncebox.Send(s, "shipping", func(*typedOrder) reserve { return reserve{2} }),
@@ -199,7 +199,8 @@ func TestSagaSurvives_TriesEachStepInBothDirections(t *testing.T) {
 		scenarios = append(scenarios, t.Name())
 		return checkoutWith("")(t)
 	})
-	for _, one := range []string{"reserve/late_command", "charge/late_answer", "cleared/late_event", "confirm/refusal", "ship/late_command", "undo_charge/crashes"} {
+	for _, one := range []string{"reserve/late_command", "charge/late_answer", "cleared/late_event", "confirm/refusal", "ship/late_command", "undo_charge/crashes",
+		"charge/pause", "charge/outage", "cleared/outage"} {
 		require.Contains(t, scenarios, t.Name()+"/"+one)
 	}
 	require.NotContains(t, scenarios, t.Name()+"/ship/refusal")

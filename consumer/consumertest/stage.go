@@ -16,6 +16,7 @@ import (
 	"github.com/oncebox/oncebox/internal/rehearsal"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/address"
+	"github.com/oncebox/oncebox/internal/sagas/handle"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -37,6 +38,7 @@ type stage struct {
 	posted   map[[2]string]bool // by topic and ID, since services may share an outbox
 	mail     []parcel
 	late     []parcel // held back until nothing else moves
+	unread   []parcel // in the topic of a consumer that is paused or down, until the timer has fired
 
 	// The places that the instance has reached, those from which it could turn back, and those with a command.
 	visited, refusable, commanded []place
@@ -119,11 +121,14 @@ func (s *stage) move() bool {
 	case len(s.mail) > 0:
 		s.deliverNext()
 	case resting:
-		s.mail, s.late = s.late, nil
+		s.mail, s.unread, s.late = append(s.unread, s.late...), nil, nil
 		return len(s.mail) > 0
 	case arrives:
 		s.arrive(at)
 	case s.instance.Awaiting && s.sendEvent(at):
+	case s.instance.Awaiting && len(s.unread) > 0:
+		s.step(false)
+		s.mail, s.unread = s.unread, nil
 	default: // one that is awaiting times out
 		s.step(false)
 	}
@@ -134,7 +139,7 @@ func (s *stage) move() bool {
 func (s *stage) arrive(at place) {
 	s.t.Helper()
 	s.visited = append(s.visited, at)
-	runner, err := s.home.NewRunner(s.store)
+	runner, err := s.home.NewRunner(s.store, nil)
 	must(s.t, err)
 	choices, err := runner.Choices(context.Background(), s.instance.ID)
 	if must(s.t, err); choices.TurnBack.Err == nil {
@@ -159,27 +164,46 @@ func (s *stage) collect(at place) {
 			}
 			if id := [2]string{one.Topic, one.ID}; !s.posted[id] {
 				s.posted[id] = true
-				s.post(at, one.Topic, msg, s.isLate(at, msg))
+				s.post(at, one.Topic, msg, s.wayOf(at, msg))
 			}
 		}
 	}
 }
 
-// isLate reports whether the scenario holds a message back. It notes the steps that send a command.
-func (s *stage) isLate(at place, msg *message.Message) bool {
+// wayOf returns where the scenario puts a message. It notes the steps that send a command.
+func (s *stage) wayOf(at place, msg *message.Message) *[]parcel {
 	to, err := address.From(msg.Metadata)
 	if err != nil || to.Instance != s.instance.ID || (place{to.Step, to.Undo > 0}) != at {
-		return false
+		return &s.mail
 	}
 	if !address.IsCommand(msg.Metadata) {
-		return s.mishap.has(lateAnswer, at)
+		return s.way(at, lateAnswer, outage)
 	}
 	s.commanded = append(s.commanded, at)
-	return s.mishap.has(lateCommand, at)
+	if s.mishap.has(pause, at) && msg.Metadata[address.Deadline] != "" { // since timeouts take no time
+		msg.Metadata[address.Deadline] = time.Now().Add(-time.Hour).UTC().Format(time.RFC3339)
+	}
+	return s.way(at, lateCommand, pause)
+}
+
+// way is wayOf for a message that one trouble makes late, and another leaves unread.
+func (s *stage) way(at place, late, unread trouble) *[]parcel {
+	switch {
+	case s.mishap.has(late, at):
+		return &s.late
+	case s.mishap.has(unread, at):
+		return &s.unread
+	}
+	return &s.mail
+}
+
+// holds is what a running service knows of its own consumers; see [handle.Links].
+func (s *stage) holds(context.Context, handle.Wait) (held, known bool) {
+	return s.mishap.what == outage && len(s.unread) > 0, true
 }
 
 // post gives a message to each consumer of its topic.
-func (s *stage) post(at place, topic string, msg *message.Message, late bool) {
+func (s *stage) post(at place, topic string, msg *message.Message, way *[]parcel) {
 	s.t.Helper()
 	var parcels []parcel
 	for _, to := range s.readers {
@@ -193,11 +217,7 @@ func (s *stage) post(at place, topic string, msg *message.Message, late bool) {
 	if s.mishap.has(duplicates, at) { // at once, and again at the very end
 		s.late, parcels = append(s.late, parcels...), append(parcels, parcels...)
 	}
-	if late {
-		s.late = append(s.late, parcels...)
-	} else {
-		s.mail = append(s.mail, parcels...)
-	}
+	*way = append(*way, parcels...)
 }
 
 // sendEvent posts the event that a step waits for, and reports whether it had one that is still to be sent.
@@ -218,7 +238,7 @@ func (s *stage) sendEvent(at place) bool {
 	}
 	s.posted[id] = true
 	i := slices.IndexFunc(s.home.Consumers, func(one rehearsal.Consumer) bool { return one.Config.Name == name })
-	s.post(at, s.home.Consumers[i].Topic, s.Events[at.step](), s.mishap.has(lateEvent, at))
+	s.post(at, s.home.Consumers[i].Topic, s.Events[at.step](), s.way(at, lateEvent, outage))
 	return true
 }
 
@@ -251,7 +271,7 @@ func (h *Harness) crashes() []Fault {
 // step makes the instance due, and has a new runner work on it until its first commit. With crash, the runner dies before that.
 func (s *stage) step(crash bool) {
 	s.t.Helper()
-	ctx, stop := context.WithTimeout(context.Background(), patience)
+	ctx, stop := context.WithTimeout(s.home.Within(context.Background()), patience)
 	defer stop()
 	_, err := s.store.ChangeSaga(ctx, store.SagaLock{ID: s.instance.ID}, func(_ context.Context, found store.Saga) (store.SagaChange, error) {
 		return store.SagaChange{
@@ -264,7 +284,7 @@ func (s *stage) step(crash bool) {
 	seen := all.Narrow(view)
 	seen.Watched, seen.Distrusting = all.Watched, nil
 	view.Carrier = roles.Carry(seen)
-	runner, err := s.home.NewRunner(view)
+	runner, err := s.home.NewRunner(view, s.holds)
 	must(s.t, err)
 	if must(s.t, runner.Run(ctx)); errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		s.t.Fatalf("The instance stands still. It %s", s.story())

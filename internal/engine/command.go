@@ -100,6 +100,44 @@ func isWaiting(err error) bool {
 	return is
 }
 
+// Stray returns the error of a message that may be for nobody, such as an event without an instance. It is retried like a failure, but says
+// nothing against the handler: the brake stays off, and it leaves half of the deferral to other messages.
+func Stray(err error) error { return strayError{err} }
+
+type strayError struct{ error }
+
+func (e strayError) Unwrap() error { return e.error }
+
+// classOfStray notes whether a failure is one of [Stray], and returns its class.
+func (d *delivery) classOfStray(class dedup.Class, err error) dedup.Class {
+	_, d.stray = errors.AsType[strayError](err)
+	if d.stray && class.Counted() && d.deferral != nil && d.due() == nil && d.deferral.retrier.Room() < d.deferral.config.Limit/2 {
+		return dedup.ClassPermanent
+	}
+	return class
+}
+
+// MayHaveBegun reports whether the intent that runs in ctx may have begun before this run, although its claim was free. sent is
+// no later than its message.
+func (c *Core) MayHaveBegun(ctx context.Context, sent time.Time) (bool, error) {
+	state, lineage := c.restores.Known(), c.lineage()
+	if state.Sign != "" || !state.Until.IsZero() && sent.Add(-ClockSkew).Before(state.Until) {
+		return true, nil
+	}
+	if lineage != nil && len(lineage.Earlier) > 0 && (lineage.Until.IsZero() || sent.Add(-ClockSkew).Before(lineage.Until)) {
+		return true, nil
+	}
+	run, isLeased := ctx.Value(settlementKey{}).(*settlement)
+	if !isLeased || run.of != c || run.lease == nil {
+		return false, nil
+	}
+	if !run.fresh {
+		return true, nil
+	}
+	made, err := run.calls.Calls(ctx, run.lease.ClaimID)
+	return mayHaveEffect(made, run.lease.Generation), err
+}
+
 // Undoer is a *[Transactional] or a *[Leased].
 type Undoer interface {
 	Undo(ctx context.Context, key dedup.Key) (Undoing, error)

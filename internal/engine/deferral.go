@@ -214,7 +214,30 @@ func (c *Core) laneOf(d *delivery) [16]byte {
 	if key == "" {
 		return digest("oncebox own lane 1", d.deferral.config.Topic, string(d.claim.ID[:]))
 	}
-	return digest("oncebox lane 1", c.config.Name, d.deferral.config.Topic, key)
+	return c.laneOfKey(d.deferral.config.Topic, key)
+}
+
+func (c *Core) laneOfKey(topic, orderingKey string) [16]byte {
+	return digest("oncebox lane 1", c.config.Name, topic, orderingKey)
+}
+
+// HasDeferred reports whether a transactional consumer has deferred messages with an ordering key. It asks as a message with that key
+// would, and commits nothing. Of concurrent callers for one key, all but one get true.
+func (c *Core) HasDeferred(ctx context.Context, topic, orderingKey string) (bool, error) {
+	d := c.newDelivery(Input{})
+	if err := c.setKey(d, dedup.Key{Scope: "oncebox asks for a turn", ID: orderingKey}); err != nil {
+		return false, err
+	}
+	d.claim.Lane, d.claim.Wait = c.laneOfKey(topic, orderingKey), 0
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
+	unit, _, err := c.store.Begin(ctx, d.claim)
+	if unit == nil {
+		return err == nil, err
+	}
+	turns, has := unit.(store.Turns)
+	behind := has && turns.Turn(0).Behind
+	return behind, unit.Rollback(ctx)
 }
 
 // digest returns what is stored in place of some texts.

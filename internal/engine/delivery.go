@@ -65,6 +65,8 @@ type delivery struct {
 	turn store.Turn
 	// number is the index of the claim in its transaction.
 	number int
+	// stray means that its run has failed with an error of [Stray].
+	stray bool
 	// muted says whether another consumer of its lineage has sent its events. It is nil unless a run has assumed the opposite.
 	muted *bool
 

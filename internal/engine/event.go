@@ -193,6 +193,7 @@ func (c *Core) tellSubscriber(ctx context.Context, d *delivery, event *Event) {
 	}
 	outcome := feedback.Neutral
 	switch {
+	case d.stray:
 	case event.Kind == EventClaimed:
 		outcome = feedback.Worked
 	case event.Kind == EventFailed && event.Class != dedup.ClassCanceled, event.Deferred && event.Kind != EventBusy,

@@ -22,7 +22,7 @@ const settleTimeout = 10 * time.Second
 
 // endFailed ends a delivery that failed. It is acked only as a dead letter, or if its intent has taken effect meanwhile.
 func (c *Transactional) endFailed(ctx context.Context, d *delivery, class dedup.Class, err error) Outcome {
-	class = c.unlessSelfCancelled(ctx, d, class)
+	class = d.classOfStray(c.unlessSelfCancelled(ctx, d, class), err)
 	event := d.event(EventFailed)
 	event.Class = class
 	switch {

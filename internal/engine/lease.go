@@ -144,7 +144,12 @@ func (l *Leased) extend(ctx context.Context, o *owned) error {
 
 // settlement collects what is to be written when a leased handler has succeeded.
 type settlement struct {
-	of      *Core
+	of *Core
+	// These are the run's, for [Core.MayHaveBegun].
+	calls store.ProviderCalls
+	lease *store.RecordLease
+	fresh bool
+
 	mu      sync.Mutex
 	writes  []func(ctx context.Context) error
 	closed  bool

@@ -67,6 +67,21 @@ func (d *Dispatcher) OrderingKey(msg *message.Message) string {
 	return m.route.orderBy(m.route.key, msg, value, err)
 }
 
+// OrderingKeyBy returns what a function makes of the index of a message's handler and its value. It is "" for a message that has no
+// handler or can't be decoded, and after a panic: its run meets the same trouble.
+func (d *Dispatcher) OrderingKeyBy(msg *message.Message, from func(handler int, value reflect.Value) string) (key string) {
+	m := d.read(msg)
+	if m.route == nil {
+		return ""
+	}
+	value, err := m.value(true)
+	if err != nil {
+		return ""
+	}
+	defer func() { _ = recover() }()
+	return from(m.route.handler, value)
+}
+
 // valueForOrder decodes a message for its ordering key. It logs an outage, whose cause the key can't carry.
 func (m *typedMessage) valueForOrder() (reflect.Value, error) {
 	value, err := m.value(false)

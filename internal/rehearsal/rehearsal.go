@@ -2,9 +2,11 @@
 package rehearsal
 
 import (
+	"context"
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/sagas/handle"
 	"github.com/oncebox/oncebox/saga"
 )
 
@@ -14,8 +16,10 @@ type Service struct {
 	Store     any
 	Consumers []Consumer
 	Sagas     []Saga
-	// NewRunner returns a runner of all its sagas. st stands in for the service's store.
-	NewRunner func(st saga.Store) (*saga.Runner, error)
+	// NewRunner returns a runner of all its sagas. st stands in for the service's store. holds is [handle.Links].Holds, or nil.
+	NewRunner func(st saga.Store, holds func(context.Context, handle.Wait) (held, known bool)) (*saga.Runner, error)
+	// Within returns the context in which the service runs its parts.
+	Within func(context.Context) context.Context
 }
 
 // Consumer is one of a service, with the handler that it protects.

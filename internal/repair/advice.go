@@ -22,6 +22,7 @@ const (
 	IfSentAgain      Premise = "the message is a retry, or the producer has sent it again with a key of its own"
 	IfNotRenamed     Premise = "the consumer is not the one for which the message was redriven, under a new name"
 	IfBookedByHand   Premise = "the books are put right by hand"
+	IfTakenBack      Premise = "what the event reports is taken back: by a compensation that has run, or else by a person"
 	IfNoEffect       Premise = "the intent is known to have had no effect"
 	IfOutcomeUnknown Premise = "nobody can tell whether the intent has taken effect"
 	IfGapHarmless    Premise = "later messages may pass this one"

@@ -141,6 +141,7 @@ const (
 	ViewDeployments View = "consumers --deployments"
 	ViewOutbox      View = "outbox status"
 	ViewStory       View = "story"
+	ViewSaga        View = "saga show"
 	ViewStale       View = "versions list --at-least 3 --consumer"
 )
 

@@ -11,9 +11,22 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// ForLetter returns the next step for a dead letter, by its forecast.
-func ForLetter(st *roles.Store, one store.Forecast) Advice {
-	return forLetters(st, one, Letters{IDs: [][16]byte{one.Letter.ID}})
+// ForLetter returns the next step for a dead letter, by its forecast and by what [triage.UndoingOf] has found.
+func ForLetter(st *roles.Store, one store.Forecast, saga triage.Undoing) Advice {
+	which := Letters{IDs: [][16]byte{one.Letter.ID}}
+	switch {
+	case !isAfterTurning(one):
+	case len(saga.Pending) > 0:
+		return Advice{Action: Inspect{ViewSaga, saga.Instance.String()}}
+	case len(saga.Undone) > 0:
+		return Advice{IfTakenBack, Drop{Letters: which}}
+	}
+	return forLetters(st, one, which)
+}
+
+// isAfterTurning reports whether a letter is an event that has come after its instance had turned back.
+func isAfterTurning(one store.Forecast) bool {
+	return sagaletter.Says(one.Letter.Reason, sagaletter.ErrLateEvent) && !sagaletter.Says(one.Letter.Reason, sagaletter.ErrSecondEvent)
 }
 
 // forLetters returns the next step for letters that are like this one.
@@ -21,7 +34,7 @@ func forLetters(st *roles.Store, one store.Forecast, which Letters) Advice {
 	if waitsForBooking(one) && CanBook(st) {
 		return Advice{IfCauseFixed, Book{Letters: which}}
 	}
-	if triage.IsMissedBySaga(one.Letter) {
+	if sagaletter.IsMissed(one.Letter.Reason) {
 		return Advice{IfBookedByHand, Drop{Letters: which}}
 	}
 	if one.Prospect == store.Runs && parked.IsForeign(one.Letter.Reason) {
@@ -78,6 +91,9 @@ func LetterText(advice Advice) string {
 	if _, ok := advice.Action.(ShowRecord); ok {
 		return "find out whether it has taken effect: " + Line(advice.Action)
 	}
+	if _, ok := advice.Action.(Inspect); ok {
+		return "undo nothing yourself while its saga is still undoing: " + Line(advice.Action)
+	}
 	text := map[Premise]struct{ first, why string }{
 		"":             {"", "nothing is left to do"},
 		IfCauseFixed:   {"fix the cause, then: ", "cause is fixed"},
@@ -85,6 +101,7 @@ func LetterText(advice Advice) string {
 		IfSentAgain:    {"unless it is a retry, have it sent again with a key of its own, then: ", "sent again"},
 		IfNotRenamed:   {"redrive it only if this is that consumer's new name; if not: ", "for another consumer"},
 		IfBookedByHand: {"put the books right by hand, then: ", "put right by hand"},
+		IfTakenBack:    {"repeat nothing that its saga has undone; if that does not cover what the event reports, take back the rest; then: ", "taken back"},
 		IfNoEffect:     {"it may have been handled long ago: look for its effect; if there is none: ", "has no effect"},
 	}[advice.If]
 	return fmt.Sprintf("%s%s --why %q", text.first, Line(advice.Action), text.why)
@@ -138,12 +155,18 @@ func WordsFor(one store.Forecast) Words {
 		return Words{WordsOf(store.TooOld).Short, "The consumer could not read it, and a readable copy may have run since. Fix the consumer, and check whether the effect exists."}
 	case isOldCommand(one):
 		return Words{"will stay: too old to run", "Its compensation may have come, and been forgotten. Drop it. If its saga still waits for it, retry the saga."}
-	case triage.IsLateEffect(one.Letter):
+	case sagaletter.Says(one.Letter.Reason, sagaletter.ErrContradicts):
+		return Words{"will stay: contradicts an earlier answer", "The saga has acted on the other outcome, and can't make up for that. Compare the receiver's books with the saga's log, put them right, and then drop the letter."}
+	case sagaletter.Says(one.Letter.Reason, sagaletter.ErrSwept):
+		return Words{"will stay: its instance is deleted", "Nothing shows any more whether the saga has had this outcome. Compare the receiver's books with your own, and then drop the letter."}
+	case sagaletter.Says(one.Letter.Reason, sagaletter.ErrAfterUndoing):
 		return Words{"will stay: took effect after its undoing", "The saga has turned back from this step, and its effect may still stand. Look at the receiver, undo by hand what is left, and then drop the letter."}
 	case sagaletter.Says(one.Letter.Reason, sagaletter.ErrRefusedAfterAll):
 		return Words{"will stay: refused, but marked as done", "The saga has gone on without this step's effect. Do the step by hand, or undo the others, and then drop the letter."}
-	case sagaletter.Says(one.Letter.Reason, sagaletter.ErrLateEvent):
-		return Words{"will stay: too late for its saga", "The instance has timed out, turned back or had another such event. See whether what the event reports must be undone, and then drop the letter."}
+	case isAfterTurning(one):
+		return Words{"will stay: too late for its saga", "The instance has turned back. One of its compensations may take back what the event reports: don't do that a second time."}
+	case sagaletter.Says(one.Letter.Reason, sagaletter.ErrSecondEvent):
+		return Words{"will stay: too late for its saga", "The instance has had another such event. See whether what this one reports must be undone, and then drop the letter."}
 	case sagaletter.Says(one.Letter.Reason, sagaletter.ErrNeedless):
 		return Words{"will stay: no longer awaited", "The saga has gone on without this answer, and has lost nothing by that. It can be dropped."}
 	case one.Prospect == store.Undone && triage.StepOf(one.Letter) != "":

@@ -46,6 +46,9 @@ type Fact struct {
 	// Remade means that the consumer has read an earlier topic of this name.
 	Remade bool         `json:"remade,omitempty"`
 	Mark   horizon.Mark `json:"mark,omitzero"`
+	// Sagas says how sagas depend on the consumer, and Held which of their timeouts wait for it.
+	Sagas Sagas `json:"sagas,omitzero"`
+	Held  Held  `json:"held,omitzero"`
 }
 
 // Reader is a process of a consumer.

@@ -3,6 +3,7 @@ package triage
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/standing"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -20,6 +22,9 @@ type Pause struct {
 	// Since is when it began, and Oldest the estimated time of the oldest message that waits.
 	Since, Oldest time.Time
 
+	// Sagas says how they depend on the consumer.
+	Sagas standing.Sagas
+
 	last contract.Deployment
 	// open are the consumer's records that have not ended.
 	open []store.RecordState
@@ -27,7 +32,7 @@ type Pause struct {
 
 // PauseOf describes a pause that begins at since. It needs Whole and Standings.
 func (f Facts) PauseOf(consumer string, signed *contract.Contract, since time.Time) Pause {
-	p := Pause{Since: since, Oldest: since}
+	p := Pause{Since: since, Oldest: since, Sagas: f.Standings[consumer].Sagas}
 	if last := signed.Last(); last != nil {
 		p.last = *last
 	}
@@ -59,6 +64,25 @@ func (p Pause) Limit() string { return p.last.Backlog.Limit }
 
 // Outlook says when the broker drops unread messages.
 func (p Pause) Outlook(now time.Time) string { return outlook(p.DropsAt(), p.Limit(), now) }
+
+// ForSagas says what the pause does to sagas, or is empty.
+func (p Pause) ForSagas(now time.Time) string {
+	var parts []string
+	for _, one := range p.Sagas.Steps {
+		from := "from now on"
+		if left := p.Oldest.Add(one.Timeout).Sub(now); left > 0 {
+			from = "the first in about " + Age(left)
+		}
+		parts = append(parts, fmt.Sprintf("instances of saga %q turn back when step %s has waited for %s, %s", one.Saga, one.Name, Age(one.Timeout), from))
+	}
+	switch {
+	case len(parts) == 0 && p.Sagas.Commands:
+		return "a saga that sends it a command turns back when the Timeout of its step is over, by default after 15m"
+	case p.Sagas.Answers || p.Sagas.Events:
+		return "sagas wait for it, also past their timeouts"
+	}
+	return strings.Join(parts, "; ")
+}
 
 func outlook(at time.Time, limit string, now time.Time) string {
 	var parts []string
@@ -154,6 +178,9 @@ func (f Facts) ofPauses() (needs []Need) {
 			needs = append(needs, PauseDrops.state(name, one.Since, fullness(f.Standings[name])))
 		case !at.IsZero(), one.Limit() != "":
 			paused.What += "; " + one.Outlook(now)
+		}
+		if one.Sagas.Commands {
+			paused.What += "; " + one.ForSagas(now)
 		}
 		reports := slices.DeleteFunc(slices.Clone(f.Reports), func(r store.Reported) bool { return r.Consumer.Name != name || r.Consumer.Shadow })
 		if slices.ContainsFunc(reports, func(r store.Reported) bool { return alive(now, r) && one.isIgnoredIn(r) }) {

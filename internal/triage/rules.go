@@ -21,6 +21,7 @@ const (
 	PauseDrops      Kind = "pause_retention"
 	Paused          Kind = "paused"
 	ParkedSagas     Kind = "parked_sagas"
+	OverdueSagas    Kind = "sagas_overdue"
 	UntakenSagas    Kind = "no_saga_runner"
 	DeadMessages    Kind = "dead_messages"
 	DeadLetters     Kind = "dead_letters"
@@ -109,6 +110,9 @@ var Rules = []Rule{{
 }, {
 	Kind: ParkedSagas, Noun: "parked sagas", one: "parked saga",
 	Alert: "OnceboxSagasParked", Runbook: "parked-sagas",
+}, {
+	Kind: OverdueSagas, says: "%s of saga %s %s past the timeout: %s", Passing: true,
+	Alert: generalAlert, Runbook: "sagas-past-their-timeout",
 }, {
 	Kind: UntakenSagas, After: time.Minute, Noun: "sagas that no runner takes", one: "saga that no runner takes", Urgent: true,
 	Alert: "OnceboxSagaRunnerMissing", Runbook: "sagas-without-a-runner",

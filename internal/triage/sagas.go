@@ -9,6 +9,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
+	"github.com/oncebox/oncebox/internal/text/plural"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -55,15 +56,8 @@ func (c Cause) Steps() string {
 	return stepsOf(letters)
 }
 
-// IsLateEffect reports whether a letter is an answer that shows an effect after its undoing.
-func IsLateEffect(one store.StoredLetter) bool {
-	return letter.Says(one.Reason, letter.ErrAfterUndoing)
-}
-
-// IsMissedBySaga reports whether a letter tells of something that its saga should have known, and can no longer take.
-func IsMissedBySaga(one store.StoredLetter) bool {
-	return IsLateEffect(one) || letter.Says(one.Reason, letter.ErrRefusedAfterAll) || letter.Says(one.Reason, letter.ErrLateEvent)
-}
+// IsLateEffect reports whether a letter is an answer that contradicts what its saga has done.
+func IsLateEffect(one store.StoredLetter) bool { return letter.IsContradiction(one.Reason) }
 
 // The newest letters of a consumer tell whether it has to do with sagas. Only then are more read, up to the largest page.
 const firstLetters, mostLetters = 10, 1000
@@ -118,7 +112,11 @@ func (f Facts) ofLetters(of store.ConsumerState) []Need {
 			late, since = append(late, one), earlier(since, one.FirstAt)
 		}
 	}
-	return append(needs, withSteps(LateEffects.counted(of.Name, int64(len(late)), since), late)...)
+	urgent := LateEffects.counted(of.Name, int64(len(late)), since)
+	if slices.ContainsFunc(late, func(one store.StoredLetter) bool { return !letter.Says(one.Reason, letter.ErrAfterUndoing) }) {
+		urgent[0].What = plural.Counted(urgent[0].Count, "answer") + " against which the saga has acted"
+	}
+	return append(needs, withSteps(urgent, late)...)
 }
 
 func withSteps(needs []Need, letters []store.StoredLetter) []Need {

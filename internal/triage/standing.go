@@ -3,10 +3,13 @@ package triage
 import (
 	"context"
 	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/text/plural"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -88,6 +91,9 @@ func (f Facts) ofStandings() (needs []Need) {
 			lost.Count = fact.Loss.Count
 			needs = append(needs, lost)
 		}
+		if fact.IsHolding(f.Whole.Now) {
+			needs = append(needs, f.ofHeld(name, fact))
+		}
 	}
 	for name := range names {
 		if f.Pauses.Has(name) || IsRetired(f.Reports, name) && !f.Standings[name].IsCurrent(f.Whole.Now) {
@@ -99,6 +105,37 @@ func (f Facts) ofStandings() (needs []Need) {
 		needs = append(needs, f.ofBacklog(name)...)
 	}
 	return needs
+}
+
+// ofHeld describes the timeouts that wait for a consumer.
+func (f Facts) ofHeld(name string, fact standing.Fact) Need {
+	held := fact.Held
+	why := "this consumer has not read up to the deadline"
+	switch finished, _ := fact.HasFinished(held.Since, held.Until); {
+	case f.Pauses.Has(name):
+		why = "this consumer is paused"
+	case finished:
+		why = "this consumer has deferred the answer or the event"
+	case fact.Loss.Exists():
+		why = "this consumer has lost messages"
+	case !fact.IsCurrent(f.Whole.Now):
+		why = "no process runs this consumer"
+	}
+	verb := "wait"
+	if held.Count == 1 {
+		verb = "waits"
+	}
+	need := OverdueSagas.state(name, held.Since, plural.Counted(held.Count, "instance"), quoted(held.Sagas), verb, why)
+	need.Count = held.Count
+	return need
+}
+
+func quoted(names []string) string {
+	all := make([]string, len(names))
+	for i, one := range names {
+		all[i] = strconv.Quote(one)
+	}
+	return strings.Join(all, " and ")
 }
 
 // ofBacklog finds a consumer whose unread messages are halfway to a limit of the broker.

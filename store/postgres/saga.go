@@ -124,6 +124,15 @@ func (l *ledger) OpenSaga(ctx context.Context, opening store.SagaOpening) (*stor
 	return found, err
 }
 
+// SagaLog returns the history of an instance; see [store.Sagas].
+func (l *ledger) SagaLog(ctx context.Context, id dedup.ClaimID, limit int) ([]store.SagaEntry, error) {
+	run := l.db.Pipeline
+	if under := l.carried(ctx); under != nil {
+		run = under.run
+	}
+	return sagas.Log(ctx, &l.sagaPart, run, id, limit)
+}
+
 // SagaRules returns the rules of a definition; see [store.Sagas].
 func (l *ledger) SagaRules(ctx context.Context, name string, definition int) ([]byte, error) {
 	run := l.db.Pipeline

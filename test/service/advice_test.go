@@ -91,7 +91,7 @@ func (o *obedient) look(action repair.Action) {
 		letters, err := a.Find(ctx, o.store, 100)
 		require.NoError(o.t, err)
 		for _, one := range letters {
-			o.choose(repair.ForLetter(o.store, one))
+			o.choose(repair.ForLetter(o.store, one, triage.Undoing{}))
 		}
 	case repair.ListRecords:
 		records, err := o.store.Repairs.ListRecords(ctx, a.Query, 100)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -131,6 +133,113 @@ func TestAwait_KeepsAnEventWithoutAnInstanceForARedrive(t *testing.T) {
 	m.reaches("o1", store.SagaCompleted)
 }
 
+// instalments returns a service whose saga waits for two approvals, through these consumers. An approval by "bob" is only for the second.
+func instalments(t *testing.T, first, second string) *market {
+	m := &market{shop: setup(t).shop()}
+	step := func(name, consumer string) saga.Step[purchase] {
+		key := func(e Approved) dedup.Key {
+			if e.By == "bob" && name == "deposit" {
+				return dedup.Key{}
+			}
+			return keyOfPurchase(e.Order)
+		}
+		return saga.Step[purchase]{Name: name, Timeout: time.Hour, Do: oncebox.Await(m.Service, consumer, "news", key, func(p *purchase, e Approved) error {
+			p.Shelf += name + "=" + e.Event + " "
+			return nil
+		})}
+	}
+	m.checkout = oncebox.AddSaga(m.Service, saga.Definition[purchase]{Name: "checkout", Steps: []saga.Step[purchase]{step("deposit", first), step("rest", second)}})
+	m.start()
+	return m
+}
+
+func TestAwait_AnEventMovesOneStep(t *testing.T) {
+	t.Parallel()
+	for name, second := range map[string]string{"one consumer": "deposits", "two consumers": "rests"} {
+		t.Run(name, func(t *testing.T) {
+			m := instalments(t, "deposits", second)
+			m.begin("o1")
+			send(m.shop, "news", Approved{"e1", "o1", "ann"}, Approved{"e1", "o1", "ann"})
+			m.await("deposits duplicate", 1)
+			m.await(second+" duplicate", 1)
+			require.Equal(t, "deposit=e1 ", m.reaches("o1", store.SagaRunning).Data.Shelf)
+			send(m.shop, "news", Approved{"e2", "o1", "ann"}, Approved{"e3", "o1", "ann"})
+			require.Equal(t, "deposit=e1 rest=e2 ", m.reaches("o1", store.SagaCompleted).Data.Shelf)
+			require.Contains(t, m.forecast("deposits").Letter.Reason, "the step is done")
+			require.Empty(t, m.letters("rests"))
+		})
+		t.Run(name+", told apart by their keys", func(t *testing.T) {
+			m := instalments(t, "deposits", second)
+			m.begin("o1")
+			send(m.shop, "news", Approved{"e1", "o1", "bob"})
+			m.await(second+" busy", 1)
+			send(m.shop, "news", Approved{"e2", "o1", "ann"})
+			require.Equal(t, "deposit=e2 rest=e1 ", m.reaches("o1", store.SagaCompleted).Data.Shelf)
+		})
+	}
+}
+
+func TestAwait_EventsForNoInstanceDelayNoOther(t *testing.T) {
+	m := &market{shop: setup(t).shop()}
+	m.checkout = oncebox.AddSaga(m.Service, awaiting(m.Service, time.Hour))
+	m.Configure(func(c *oncebox.Settings) { c.NackDelay, c.Defer.Limit = time.Hour, 80 })
+	m.start()
+	var past []any
+	for i := range 100 { // more than set the brake, and more than can be deferred
+		past = append(past, Approved{fmt.Sprint("e", i), fmt.Sprint("old", i), "ann"})
+	}
+	m.begin("o1")
+	send(m.shop, "news", append(past, Cleared{Event: "early", Order: "o1"}, Approved{"new", "o1", "ann"})...)
+	m.reaches("o1", store.SagaCompleted)
+	require.NotContains(t, m.log.String(), "all messages fail")
+	require.NotContains(t, m.log.String(), "too many messages")
+	require.Equal(t, 100, m.count("waiting failed")+len(m.letters("waiting")), "each is deferred, or a letter")
+}
+
+func TestAwait_TheLetterOfALateEventSaysWhatItsSagaUndoes(t *testing.T) {
+	m := &market{shop: setup(t).shop()}
+	definition, mayUndo := awaiting(m.Service, time.Hour), new(atomic.Bool)
+	definition.RolledBack = saga.Action[purchase]{}
+	definition.Steps[0].Compensate = saga.Local(func(context.Context, *purchase) error {
+		if !mayUndo.Load() {
+			return dedup.NotNow(errors.New("the bank is away"))
+		}
+		return nil
+	})
+	m.checkout = oncebox.AddSaga(m.Service, definition)
+	m.start()
+	advice := func() (string, string) {
+		letter, st := m.forecast("waiting"), roles.Of(m.Store())
+		undoing, err := triage.UndoingOf(t.Context(), st, letter.Letter)
+		require.NoError(t, err)
+		return undoing.String(), repair.LetterText(repair.ForLetter(st, letter, undoing))
+	}
+	turnBack := func(id string) {
+		require.NoError(t, saga.NewOperator(m.Store()).TurnBack(t.Context(), m.reaches(id, store.SagaRunning).ID, "ann", "cancelled"))
+		send(m.shop, "news", Cleared{Event: id, Order: id})
+	}
+	m.begin("o1")
+	send(m.shop, "news", Approved{"e1", "o1", "ann"})
+	m.await("waiting claimed", 1)
+	turnBack("o1")
+	undoing, next := advice()
+	require.Equal(t, "Its saga is COMPENSATING, and has undone nothing. It will undo approved.", undoing)
+	require.Regexp(t, "^undo nothing yourself .*: oncebox saga show ", next)
+
+	mayUndo.Store(true)
+	m.reaches("o1", store.SagaRolledBack)
+	undoing, next = advice()
+	require.Equal(t, "Its saga is ROLLED_BACK, and has undone approved.", undoing)
+	require.Regexp(t, "^repeat nothing that its saga has undone; .* oncebox dead drop ", next)
+
+	require.NoError(t, m.Store().DropLetter(t.Context(), store.LetterOrder{Letter: m.forecast("waiting").Letter.ID, Who: "ann", Why: "covered"}))
+	m.begin("o2")
+	turnBack("o2")
+	undoing, next = advice()
+	require.Equal(t, "Its saga is ROLLED_BACK, and has undone nothing.", undoing)
+	require.Regexp(t, "^put the books right by hand", next)
+}
+
 func TestAwait_ServesTwoVersionsOfASaga(t *testing.T) {
 	m := &market{shop: setup(t).shop()}
 	first, second := awaiting(m.Service, time.Hour), awaiting(m.Service, time.Hour)
@@ -180,9 +289,11 @@ func TestAwait_IsDrawnAlsoFromStoredRules(t *testing.T) {
 func TestAwait_MistakesAreRefusedAtTheStart(t *testing.T) {
 	t.Parallel()
 	for says, change := range map[string]func(*oncebox.Service[pgx.Tx], *saga.Definition[purchase]){
-		"Timeout: missing":             func(_ *oncebox.Service[pgx.Tx], d *saga.Definition[purchase]) { d.Steps[1].Timeout = 0 },
-		"only a step's Do can wait":    func(_ *oncebox.Service[pgx.Tx], d *saga.Definition[purchase]) { d.RolledBack = d.Steps[1].Do },
-		"two steps wait for":           func(_ *oncebox.Service[pgx.Tx], d *saga.Definition[purchase]) { d.Steps[0].Do = d.Steps[1].Do },
+		"Timeout: missing":          func(_ *oncebox.Service[pgx.Tx], d *saga.Definition[purchase]) { d.Steps[1].Timeout = 0 },
+		"only a step's Do can wait": func(_ *oncebox.Service[pgx.Tx], d *saga.Definition[purchase]) { d.RolledBack = d.Steps[1].Do },
+		"two sagas wait for": func(s *oncebox.Service[pgx.Tx], d *saga.Definition[purchase]) {
+			oncebox.AddSaga(s, saga.Definition[purchase]{Name: "other", Steps: d.Steps})
+		},
 		"no step of a saga waits for":  func(_ *oncebox.Service[pgx.Tx], d *saga.Definition[purchase]) { d.Steps = d.Steps[1:] },
 		`"rolled-back": Name: is anot`: func(_ *oncebox.Service[pgx.Tx], d *saga.Definition[purchase]) { d.Steps[2].Name = "rolled-back" },
 		"neither NoDefer nor Observe": func(s *oncebox.Service[pgx.Tx], _ *saga.Definition[purchase]) {

@@ -31,6 +31,7 @@ type pausedView struct {
 	PausedAt cli.Instant `json:"paused_at"`
 	DropsAt  cli.Instant `json:"broker_drops_at"`
 	Limit    string      `json:"broker_limit,omitempty"`
+	Sagas    string      `json:"sagas,omitempty"`
 }
 
 func pauseCommand() *cobra.Command {
@@ -39,8 +40,8 @@ func pauseCommand() *cobra.Command {
 		Long: "Stop a consumer of a service in all its processes, until it is resumed.\n\n" +
 			"After 5 seconds no handler of it starts, also after a restart. Running handlers finish, and the rest\n" +
 			"of the service goes on. Its messages and retries wait in order, and use up no attempt.\n\n" +
-			"The command says when the broker will drop unread messages. `oncebox stuck` warns before that, and\n" +
-			"before a provider forgets a call whose retry waits.",
+			"The command says which sagas will turn back, and when the broker will drop unread messages.\n" +
+			"`oncebox stuck` warns before that, and before a provider forgets a call whose retry waits.",
 	}, pause)
 }
 
@@ -49,7 +50,7 @@ func pause(ctx context.Context, s *cli.Session, _ pausing, o cli.Order, args []s
 	if err != nil {
 		return inSession(s, err)
 	}
-	view := pausedView{changeView{args[0], "is paused"}, cli.Instant(own.Since), cli.Instant(own.DropsAt()), own.Limit()}
+	view := pausedView{changeView{args[0], "is paused"}, cli.Instant(own.Since), cli.Instant(own.DropsAt()), own.Limit(), own.ForSagas(own.Now)}
 	switch {
 	case !own.Changed:
 		view.State = "was paused already"
@@ -58,7 +59,11 @@ func pause(ctx context.Context, s *cli.Session, _ pausing, o cli.Order, args []s
 	default:
 		s.Note("after %v no handler of it starts; running ones finish", lifecycle.ObeyedWithin)
 	}
-	return s.Print(view, view.String(), own.Outlook(own.Now))
+	parts := []any{view.String(), own.Outlook(own.Now)}
+	if view.Sagas != "" {
+		parts = append(parts, view.Sagas)
+	}
+	return s.Print(view, parts...)
 }
 
 func resumeCommand() *cobra.Command {

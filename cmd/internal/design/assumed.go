@@ -59,6 +59,9 @@ func (f Facts) assumed() (all []document.Paragraph) {
 
 // clicked reports whether users may trigger the action, and no source settles whether they double-click.
 func (a Action) clicked() bool {
+	if a.Kind == Saga && len(a.Again) > 0 && !slices.ContainsFunc(a.Again, func(one Fact[Sender]) bool { return one.Is == DoubleClick || one.Is == ClientRetry }) {
+		return false // no request starts it
+	}
 	return (a.Kind == Request || a.Kind == Saga) && !slices.ContainsFunc(a.Again, func(one Fact[Sender]) bool {
 		return one.Is == DoubleClick || slices.ContainsFunc(one.From, func(place document.Source) bool { return place.By == document.Person })
 	})
@@ -75,6 +78,14 @@ func (a Action) kind() Kind {
 		return Message
 	}
 	return Request
+}
+
+// Senders returns who may repeat the action, also those that are only assumed.
+func (a Action) Senders() (all []Sender) {
+	for _, one := range a.again() {
+		all = append(all, one.Is)
+	}
+	return all
 }
 
 // again returns the sources of duplicates, with those typical of the action's kind if they are not specified.

@@ -196,15 +196,21 @@ func showLetterCommand() *cobra.Command {
 			return err
 		}
 		forecast := forecasts[0]
-		next := s.Here(repair.LetterText(repair.ForLetter(s.Roles(), forecast)))
+		undoing, err := triage.UndoingOf(ctx, s.Roles(), letter)
+		if err != nil {
+			return err
+		}
+		next := s.Here(repair.LetterText(repair.ForLetter(s.Roles(), forecast, undoing)))
 		view := struct {
 			letterView
 			Metadata []string     `json:"metadata_names"`
 			Size     cli.Size     `json:"payload_bytes"`
 			Message  *messageView `json:"message,omitempty"`
+			// Undoing says how far its saga has turned back.
+			Undoing string `json:"undoing,omitempty"`
 			// Next says what to do about it, with the command.
 			Next string `json:"next"`
-		}{viewOfLetter(forecast), append([]string{}, slices.Sorted(maps.Keys(letter.Metadata))...), cli.Size(len(letter.Payload)), nil, next}
+		}{viewOfLetter(forecast), append([]string{}, slices.Sorted(maps.Keys(letter.Metadata))...), cli.Size(len(letter.Payload)), nil, undoing.String(), next}
 		view.Reason = letter.Reason
 		fields := cli.Table{
 			{"FIELD", "VALUE"},
@@ -214,6 +220,9 @@ func showLetterCommand() *cobra.Command {
 		}
 		if view.Step != "" {
 			fields = append(fields, []any{"saga", view.Step}, []any{"instance", view.Instance})
+		}
+		if view.Undoing != "" {
+			fields = append(fields, []any{"undoing", view.Undoing})
 		}
 		if view.Holds {
 			fields = append(fields, []any{"holds its key", "with " + triage.Messages(view.Behind) + " behind, until it is redriven or dropped"})

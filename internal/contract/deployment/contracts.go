@@ -120,9 +120,13 @@ func (all contracts) change(ctx context.Context, st *roles.Store, name string, e
 }
 
 // readAt is readContracts with the store's time.
-func readAt(ctx context.Context, st *roles.Store, withReports bool) (all contracts, now time.Time, err error) {
+func (r *Deployment) readAt(ctx context.Context, st *roles.Store, withReports bool) (all contracts, now time.Time, err error) {
 	if now, err = st.Clock.Now(ctx); err == nil {
+		r.ahead.Store(int64(time.Until(now)))
 		all, err = readContracts(ctx, st, withReports)
 	}
 	return all, now.UTC(), err
 }
+
+// StoreNow estimates the time of the store's clock, without I/O.
+func (r *Deployment) StoreNow() time.Time { return time.Now().Add(time.Duration(r.ahead.Load())) }

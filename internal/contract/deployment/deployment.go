@@ -19,6 +19,7 @@ import (
 	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/standing"
 )
 
 // askTimeout bounds each reading or change of the contracts.
@@ -38,10 +39,12 @@ type Deployment struct {
 	Logger *slog.Logger
 
 	peers     peers
+	holds     holds
 	positions positions
 	follows   bool  // pauses and rebuilds
 	obeyed    int64 // their last revision
 	faults    logs.Tally
+	ahead     atomic.Int64 // how far the store's clock was ahead of that of the process
 }
 
 // Consumer is a consumer as this process runs it.
@@ -71,6 +74,12 @@ type Consumer struct {
 	Gate    *feedback.Gate
 	Lineage atomic.Pointer[rebuild.Lineage]
 
+	// Sagas is how they depend on it, as far as the program shows that.
+	Sagas standing.Sagas
+
+	sighted atomic.Pointer[sighting]
+	wanted  atomic.Bool // a timeout waits for a look
+	steps   steps
 	outset  *outset // nil if it has stored none
 	drops   drops
 	backlog horizon.Backlog

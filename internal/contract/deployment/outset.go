@@ -107,7 +107,7 @@ func (r *Deployment) begin(ctx context.Context, connection any) error {
 
 // settleOutsets returns the contracts with the outset of each consumer that asks for one.
 func (r *Deployment) settleOutsets(ctx context.Context, connection any) (all contracts, now time.Time, err error) {
-	if all, now, err = readAt(ctx, r.Store, true); err != nil {
+	if all, now, err = r.readAt(ctx, r.Store, true); err != nil {
 		return all, now, mistake.Within("database", err)
 	}
 	var wrong []error

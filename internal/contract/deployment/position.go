@@ -8,7 +8,9 @@ import (
 	"os"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/contract/note"
+	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/repair"
@@ -31,8 +33,11 @@ const (
 // positions is what a process needs to keep the facts of its consumers.
 type positions struct {
 	broker  horizon.Watched // nil if it can't tell, or the store keeps no facts
+	hasLog  bool            // so the broker can tell up to when a consumer has finished
 	process standing.Reader
-	due     chan reading // has a value if a look is due at once
+	due     chan reading  // has a value if a look is due at once
+	wanted  chan struct{} // has a value if a timeout waits for a look at a consumer
+	looked  *bell.Bell    // rings after such a look
 	told    logs.Tally
 }
 
@@ -48,7 +53,8 @@ type occasion int
 const (
 	starting occasion = iota // it has not subscribed yet, so the broker still shows what was deleted meanwhile
 	running
-	atGap // its subscriber is about to pass deleted messages
+	forTimeout // of a saga
+	atGap      // its subscriber is about to pass deleted messages
 	stopped
 )
 
@@ -57,8 +63,9 @@ func (r *Deployment) beginLooking(ctx context.Context, connection any) {
 	p := &r.positions
 	p.broker, _ = connection.(horizon.Watched)
 	p.process.ID, p.due = rand.Text()[:8], make(chan reading, 1)
+	p.wanted, p.looked = make(chan struct{}, 1), bell.New()
 	p.process.Host, _ = os.Hostname() // it is only shown
-	if _, hasLog := connection.(horizon.Log); hasLog {
+	if _, p.hasLog = connection.(horizon.Log); p.hasLog {
 		r.look(ctx, r.Store, starting, reading{}, r.Consumers...)
 	}
 }
@@ -82,6 +89,10 @@ func (r *Deployment) KeepPositions(ctx context.Context) {
 			return
 		case <-again:
 		case read = <-r.positions.due:
+		case <-r.positions.wanted:
+			r.lookForTimeouts(ctx)
+			deadline.Sleep(ctx, lookGap)
+			continue
 		}
 		facts := r.look(ctx, r.Apart, running, read, r.Consumers...)
 		busy, again = min(2*busy, standing.BusyEvery), nil
@@ -125,9 +136,10 @@ func (r *Deployment) look(ctx context.Context, st *roles.Store, why occasion, re
 	for conflicts, isRead := 0, !read.at.IsZero(); len(consumers) > 0; {
 		one := consumers[0]
 		asking, cancel := context.WithTimeout(ctx, lookTimeout)
+		asked := time.Now()
 		var err error
 		if !isRead {
-			read.all, read.at, err = readAt(asking, st, false)
+			read.all, read.at, err = r.readAt(asking, st, false)
 		}
 		if isRead = err == nil; isRead {
 			err = r.lookAt(asking, st, why, one, read.all, read.at, facts)
@@ -138,7 +150,7 @@ func (r *Deployment) look(ctx context.Context, st *roles.Store, why occasion, re
 			conflicts, isRead = conflicts+1, false
 			continue
 		}
-		if err != nil {
+		if one.sight(facts, asked, why, isRead && read.all.unkept != nil); err != nil {
 			one.Logger.DebugContext(ctx, "service can't find out where a consumer stands", "consumer", one.Name, "error", err)
 		}
 		if !isRead || isLate && why != running { // the others would fare no better
@@ -162,7 +174,7 @@ func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, 
 	seen, isSame := all.of(c.Name).Seen(), fact.Topic == c.Terms.Topic && fact.Group == c.Terms.Group
 	switch {
 	case !isSame, why == starting && fact.IsOutdatedBy(seen):
-		fact = standing.Fact{Topic: c.Terms.Topic, Group: c.Terms.Group, Loss: fact.Loss, Remade: fact.Remade && isSame}
+		fact = standing.Fact{Topic: c.Terms.Topic, Group: c.Terms.Group, Loss: fact.Loss, Sagas: fact.Sagas, Remade: fact.Remade && isSame}
 		look.KeptUp = now.Sub(seen) < deployedWithin
 	case why == running && fact.Paused == look.Paused && fact.Serves(process, now):
 		facts[c.Name] = fact
@@ -176,7 +188,8 @@ func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, 
 		look.Unread = nil
 	}
 	gap := fact.Enter(look)
-	fact.SetReader(process, why == running || why == atGap)
+	fact.SetReader(process, why != starting && why != stopped)
+	fact.Sagas = c.sagas().Merge(fact.Sagas, now)
 	err = standing.Of(c.Name).Save(ctx, st.Contracts, fact, revision)
 	if lost := (standing.Loss{Count: gap.Count, Remade: gap.Remade, Where: gap.Where}); lost.String() != "" && !errors.Is(err, store.ErrConflict) {
 		r.positions.told.Log(ctx, c.Logger, slog.LevelError, c.Name, "messages are lost: the broker has deleted them before their ack", "consumer", c.Name,

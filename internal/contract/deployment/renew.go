@@ -54,7 +54,7 @@ func (r *Deployment) amend(ctx context.Context, timeout time.Duration, change fu
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for len(r.Consumers) > 0 {
-		all, now, err := readAt(ctx, r.Apart, false)
+		all, now, err := r.readAt(ctx, r.Apart, false)
 		if err == nil && all.unkept == nil {
 			err = change(ctx, all, now)
 		}

@@ -119,7 +119,7 @@ func (r *Deployment) Check(ctx context.Context) (err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	all, now, err := readAt(ctx, r.Store, true)
+	all, now, err := r.readAt(ctx, r.Store, true)
 	if err != nil {
 		return mistake.Within("database", err)
 	}
@@ -152,7 +152,7 @@ func (r *Deployment) sign(ctx context.Context, unsigned ...*Consumer) (s signed,
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	s.began = make(map[string]contract.Reading)
-	s.contracts, s.at, err = readAt(ctx, r.Store, true)
+	s.contracts, s.at, err = r.readAt(ctx, r.Store, true)
 	for err == nil && len(unsigned) > 0 {
 		d := unsigned[0]
 		name := d.Name

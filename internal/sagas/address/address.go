@@ -37,6 +37,14 @@ const (
 	Undoes = "oncebox_saga_undoes"
 )
 
+// The headers of a command whose saga turns back without an answer. Those from release d158059e and earlier have neither.
+const (
+	// Deadline is when it does, in RFC 3339.
+	Deadline = "oncebox_saga_deadline"
+	// Timeout is that of its step, as a Go duration.
+	Timeout = "oncebox_saga_timeout"
+)
+
 // The values of [Undoes].
 const (
 	// KnownEffect is a command that has been answered as done, or that an operator has marked so.
@@ -125,6 +133,20 @@ func UndoesCommand(metadata map[string]string) bool {
 	return metadata[undone] != "" && metadata[Outcome] == "" && metadata[Undoes] != NoCommand
 }
 
+// OrderingKeyOf returns that of an answer: the same for all answers to one action. It is empty for any other message.
+func OrderingKeyOf(metadata map[string]string) string {
+	to, err := From(metadata)
+	if err != nil {
+		return ""
+	}
+	return to.OrderingKey()
+}
+
+// OrderingKey is that of the answers to an action. It leaves out Began, which may differ after a restore.
+func (a Address) OrderingKey() string {
+	return dedup.JoinParts(a.Instance.String(), a.Step, strconv.Itoa(a.Generation), strconv.Itoa(a.Undo))
+}
+
 // Key names what a command is for.
 func (a Address) Key() dedup.Key {
 	parts := []string{a.Instance.String(), a.Began, a.Step, strconv.Itoa(a.Generation)}
@@ -140,6 +162,9 @@ var actionKey = regexp.MustCompile(`^36:[0-9a-f-]{36}(,\d+:[\w.-]+){3}$`)
 func IsActionKey(key dedup.Key) bool {
 	return key.Scope == dedup.Global && actionKey.MatchString(key.ID)
 }
+
+// StepOf returns the name of the step for which a message is, or "".
+func StepOf(metadata map[string]string) string { return metadata[step] }
 
 // Action returns the address of the action that a compensation undoes.
 func (a Address) Action() Address {

@@ -13,6 +13,8 @@ import (
 type Facts struct {
 	// Commands means that the action sends a command. Typed means that a service has made it, so that it needs a topic for answers.
 	Commands, Typed bool
+	// Topic is that of a typed command.
+	Topic string
 	// Event is set if the action waits for an event.
 	Event *Event
 }
@@ -27,11 +29,14 @@ type Event struct {
 	Take func(data any, event reflect.Value) error
 }
 
-// Source is a consumer, and a type that it handles.
+// Source is a consumer, its topic, and a type that it handles.
 type Source struct {
-	Consumer string
-	Type     reflect.Type
+	Consumer, Topic string
+	Type            reflect.Type
 }
+
+// IsLike reports whether both get the same events.
+func (s Source) IsLike(other Source) bool { return s.Topic == other.Topic && s.Type == other.Type }
 
 // Action is embedded in saga.Action.
 type Action struct{ facts Facts }
@@ -41,20 +46,45 @@ func (a *Action) sagaFacts() *Facts { return &a.facts }
 // Of returns the facts of a *saga.Action, which the caller may change.
 func Of(action interface{ sagaFacts() *Facts }) *Facts { return action.sagaFacts() }
 
-// Deliver gives an event to its instance, in the transaction of ctx. It returns an [EarlyError] if the instance has not
-// reached its step.
-type Deliver func(ctx context.Context, from Source, event reflect.Value) error
+// Links connect a runner with its service.
+type Links struct {
+	// Deliver gives an event to its instance, in the transaction of ctx. It returns an [EarlyError] if the instance has not
+	// reached its step.
+	Deliver func(ctx context.Context, from Source, event reflect.Value) error
+	// OrderingKey returns that of an event, which names its instance and its step, or "".
+	OrderingKey func(from Source, event reflect.Value) string
+	// Deadlines are those of the typed commands, in the newest version of each saga.
+	Deadlines []Deadline
+	// Holds is set by the service. It reports whether what a step waits for may have come in time, and is not handled yet. known is
+	// false if it can't tell.
+	Holds func(ctx context.Context, wait Wait) (held, known bool)
+}
+
+// Deadline describes a step that turns back unless its command is answered in time.
+type Deadline struct {
+	Saga, Step, Topic string
+	Timeout           time.Duration
+}
+
+// Wait is that of an instance whose timer has fired.
+type Wait struct {
+	Saga     string
+	Instance dedup.ClaimID
+	// Began is when the instance did, and Deadline when its wait ends, by the store's clock. Fired is by that of the process.
+	Began, Deadline, Fired time.Time
+	// Consumers could bring its event. It is empty if it waits for an answer.
+	Consumers []string
+	// OrderingKeys are those under which its event or answer may be deferred.
+	OrderingKeys []string
+}
 
 // Runner is embedded in saga.Runner.
-type Runner struct{ deliver Deliver }
+type Runner struct{ links Links }
 
-// RunnerOf returns the handle of a runner.
-func RunnerOf(deliver Deliver) Runner { return Runner{deliver} }
+func (r *Runner) sagaLinks() *Links { return &r.links }
 
-func (r Runner) sagaEvents() Deliver { return r.deliver }
-
-// Events returns the function by which a *saga.Runner takes events.
-func Events(runner interface{ sagaEvents() Deliver }) Deliver { return runner.sagaEvents() }
+// LinksOf returns those of a *saga.Runner. The caller may change them before it runs.
+func LinksOf(runner interface{ sagaLinks() *Links }) *Links { return runner.sagaLinks() }
 
 // EarlyError is the error of an event that must come again.
 type EarlyError struct {

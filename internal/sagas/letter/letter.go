@@ -25,6 +25,12 @@ var (
 	ErrRefusedAfterAll = errors.New("the step is refused, and the saga has gone on as if it were done")
 	// ErrLateEvent is that of an event for which its instance waits no longer.
 	ErrLateEvent = errors.New("the instance waits for this event no longer")
+	// ErrSecondEvent is an ErrLateEvent for a step that has had its event.
+	ErrSecondEvent = fmt.Errorf("%w: the step is done", ErrLateEvent)
+	// ErrContradicts is that of an answer whose outcome is not the one on which its saga has acted, if the saga can't make up for that.
+	ErrContradicts = errors.New("the answer contradicts an earlier one, on which the saga has acted")
+	// ErrSwept is that of an answer whose instance may have ended, and been deleted.
+	ErrSwept = errors.New("its instance is older than the saga's Retention, and is deleted")
 )
 
 // ErrOldCommand is that of a command which may have outlived the claim of its compensation. It fails so in every redrive.
@@ -32,6 +38,16 @@ var ErrOldCommand = errors.New("the command is about as old as this consumer's R
 
 // Says reports whether the reason of a letter has one of the errors of this package.
 func Says(reason string, err error) bool { return strings.Contains(reason, err.Error()) }
+
+// IsContradiction reports whether the reason of a letter shows that the books of a saga's receiver are not what the saga takes them for.
+func IsContradiction(reason string) bool {
+	return Says(reason, ErrAfterUndoing) || Says(reason, ErrRefusedAfterAll) || Says(reason, ErrContradicts)
+}
+
+// IsMissed reports whether a letter tells of something that its saga should have known, and can no longer take.
+func IsMissed(reason string) bool {
+	return IsContradiction(reason) || Says(reason, ErrLateEvent) || Says(reason, ErrSwept)
+}
 
 // Step is the step of an instance to which a letter belongs.
 type Step struct {

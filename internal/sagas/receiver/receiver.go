@@ -46,6 +46,8 @@ type Receiver struct {
 	// Publish stores an answer in the transaction of such a context. CheckTopic returns why it would refuse a topic, or nil.
 	Publish    func(ctx context.Context, topic string, answer *message.Message) error
 	CheckTopic func(topic string) error
+	// StoreNow estimates the time of the store's clock, without I/O.
+	StoreNow func() time.Time
 
 	borrowing sync.Mutex // see forestall
 }
@@ -157,8 +159,27 @@ func (r *Receiver) RefuseUnread(msg *message.Message, unread error) error {
 	return c.refusal(unread)
 }
 
+var errLate = errors.New("it has not begun before its step timed out")
+
+// isLate reports whether a command has missed its deadline, by both clocks that are at hand. A wrong clock does no harm: a refusal is stored and
+// answered like any other, and a command that runs late is undone.
+func (c *command) isLate(ctx context.Context) (bool, error) {
+	deadline, err := time.Parse(time.RFC3339, c.msg.Metadata[address.Deadline])
+	if err != nil || !time.Now().After(deadline) || !c.StoreNow().After(deadline) {
+		return false, nil //nolint:nilerr // it has no deadline
+	}
+	sent, _ := time.Parse(time.RFC3339, c.msg.Metadata[address.Sent]) // without it, any restore counts
+	begun, err := engine.CoreOf(c.Engine).MayHaveBegun(ctx, sent)
+	return !begun, err
+}
+
 // do runs a command.
 func (c *command) do(ctx context.Context, h *Handler, value reflect.Value) error {
+	if late, err := c.isLate(ctx); err != nil {
+		return dedup.NoEffect(err)
+	} else if late {
+		return c.refusal(dedup.NoEffect(errLate))
+	}
 	result, book, err := h.Run(ctx, value, nil)
 	if err != nil {
 		return c.refuseIfPermanent(err)

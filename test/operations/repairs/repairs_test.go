@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/internal/repair/compare"
 	"github.com/oncebox/oncebox/internal/repair/erasure"
 	"github.com/oncebox/oncebox/internal/testing/await"
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/test/kit/brokers"
 )
@@ -112,8 +113,8 @@ func retire(t *testing.T, s *shop, stop func()) {
 	letters, err := repair.ListLetters{}.Find(t.Context(), s.store, 10)
 	require.NoError(t, err)
 	require.Len(t, letters, 1, "that of the payment which was completed without its handler")
-	drop, ok := repair.ForLetter(s.store, letters[0]).Action.(repair.Drop)
-	require.True(t, ok, repair.ForLetter(s.store, letters[0]))
+	drop, ok := repair.ForLetter(s.store, letters[0], triage.Undoing{}).Action.(repair.Drop)
+	require.True(t, ok, repair.ForLetter(s.store, letters[0], triage.Undoing{}))
 	drop.Order = ann
 	_, err = drop.Do(t.Context(), s.store)
 	require.NoError(t, err)

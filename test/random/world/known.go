@@ -18,37 +18,6 @@ type knownFailure struct {
 }
 
 var knownFailures = []knownFailure{
-	// A saga decides alone.
-	{
-		what:  "a pause turns a saga back",
-		texts: []string{"a saga turns back after a pause"},
-		story: "pause till; checkout c1; wait 20m",
-	}, {
-		what:  "a timeout fires while the answer or event lies in the topic",
-		texts: []string{"a saga turns back after an outage of its own"},
-		story: "checkout c1 transfer; checkout c2 transfer; checkout c3 transfer; stop shop; pay c1; pay c2; pay c3; sleep 40m",
-	}, {
-		what:  "one payment passes two steps that await its type",
-		texts: []string{"a purchase is confirmed with too few", "a line of payment is booked twice"},
-		needs: "layaway",
-		story: "checkout c1 layaway; pay c1",
-	}, {
-		what:  "a refused command takes effect when its receiver is restored, and is never undone",
-		texts: []string{"a step of a rejected purchase is not undone"},
-		needs: "restore no-stock|declined",
-		story: "open mall depot-apart; backup depot; checkout c1 no-stock; fix all; restore depot",
-	}, {
-		what:  "the letter of a late event asks for a refund by hand, while the saga's own is still to come",
-		texts: []string{"the bank makes a refund twice", "the bank makes a fee-of-refund twice"},
-		needs: "transfer pay",
-		story: "upset bank; checkout c1 transfer; away bank; wait 20m; pay c1; attend all",
-	}, {
-		what:  "an answer to an instance that is swept is forecast to run, and comes back from every redrive",
-		texts: []string{"advice does not end dead_letters"},
-		needs: "restore checkout 960h|240h",
-		story: "open mall payments-apart; checkout c1; restore payments; sleep 960h",
-	},
-
 	// A repair leaves work undone, or a restore does harm.
 	{
 		what:  "reconcile completes a payment, and then nothing lists it as not booked",
@@ -116,7 +85,7 @@ var knownFailures = []knownFailure{
 		what:  "saga retry --restored sends a command again that still waits for a retry, or in another database",
 		texts: []string{"after saga retry --restored, a line of", "after saga retry --restored, the bank makes"},
 		needs: "failing|flaky|depot-apart|payments-apart|answers-last",
-		story: "open mall depot-apart; backup shop; checkout c1 failing; restore shop; sleep 25h",
+		story: "open mall depot-apart; backup shop; stop depot; checkout c1; restore shop; attend all",
 	}, {
 		what:  "a replay repeats what was handled before a change of keys",
 		texts: []string{"a line of billing is booked twice", "a line of billing-2 is booked twice", "a line of mailer is booked twice"},
@@ -131,6 +100,15 @@ var knownFailures = []knownFailure{
 
 // mendedStories have each shown a fault once. A test plays them in memory and on real servers.
 var mendedStories = []string{
+	"pause till; checkout c1; wait 20m",
+	"pause answering; checkout c1; wait 20m",
+	"checkout c1 transfer; pause clearing; pay c1; wait 20m; wait 20m",
+	"checkout c1 transfer; checkout c2 transfer; checkout c3 transfer; stop shop; pay c1; pay c2; pay c3; sleep 40m",
+	"checkout c1 layaway; pay c1",
+	"checkout c1 layaway; pay c1; pay c1",
+	"open mall depot-apart; backup depot; checkout c1 no-stock; fix all; restore depot",
+	"upset bank; checkout c1 transfer; away bank; wait 20m; pay c1; attend all",
+	"open mall payments-apart; checkout c1; restore payments; sleep 960h",
 	"stop shop; send o1; sleep 240h",
 	"send o1 broken; drop billing; rebuild billing",
 	"open mall forever; send o1 unreadable; sleep 240h; rebuild billing; replace billing",

@@ -23,6 +23,8 @@ type ledger struct {
 	doubts  bool           // a payment may wait for an operator
 	// losses has the consumers that had a backlog while the broker deleted messages: true if one was certainly theirs, until that is reported.
 	losses map[string]bool
+	// warned has the consumers whose last pause has said that sagas will turn back.
+	warned map[string]bool
 
 	mu         sync.Mutex // guards the rest
 	byName     map[string]*intent
@@ -85,7 +87,7 @@ func lineOf(effect, id string) string { return effect + " " + id }
 func newLedger() *ledger {
 	l := &ledger{
 		from: make(map[string]int), byName: make(map[string]*intent), causes: make(map[string]bool), runs: make(map[string]int),
-		paused: make(map[string]time.Time), excused: make(map[string]bool), losses: make(map[string]bool),
+		paused: make(map[string]time.Time), excused: make(map[string]bool), losses: make(map[string]bool), warned: make(map[string]bool),
 	}
 	for i := range l.work {
 		l.work[i].givenUp = make(map[string]bool)
@@ -303,6 +305,11 @@ func (l *ledger) hasPause() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.paused) > 0
+}
+
+// hasWarnedPause reports whether the operator knows that sagas turn back for a pause.
+func (l *ledger) hasWarnedPause() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(l.warned)), func(consumer string) bool { return l.warned[consumer] && l.isPaused(consumer) })
 }
 
 // noteRun is called when a handler starts.

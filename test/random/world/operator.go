@@ -140,8 +140,10 @@ func (o operator) do(action repair.Action) {
 		}
 	case repair.PauseConsumer:
 		a.Order = byAnn
-		_, err = a.Do(ctx, o.store)
+		var paused repair.Paused
+		paused, err = a.Do(ctx, o.store)
 		o.ledger.notePause(a.Consumer, err == nil)
+		o.ledger.warned[a.Consumer] = strings.Contains(paused.ForSagas(paused.Now), " back when ")
 	case repair.ResumeConsumer:
 		a.Order = byAnn
 		o.ledger.notePause(a.Consumer, false)
@@ -231,7 +233,12 @@ func (o operator) decideLetter(l letter) {
 		o.do(repair.Drop{Letters: l.only()})
 		return
 	}
-	advice := repair.ForLetter(o.store, l.Forecast)
+	undoing, err := triage.UndoingOf(context.Background(), o.store, l.Letter)
+	check(err)
+	advice := repair.ForLetter(o.store, l.Forecast, undoing)
+	if _, onlyLooks := advice.Action.(repair.Inspect); onlyLooks {
+		return
+	}
 	if due := (movement{kind: movementOf(l.effect), id: l.intent.Name}); advice.If == repair.IfNoEffect && o.isHalfPaid(due) && !o.finishByHand(due) {
 		return
 	}
@@ -245,7 +252,7 @@ func (o operator) decideLetter(l letter) {
 			return o.canRun(l)
 		case repair.IfNoEffect:
 			return o.canRun(l) && !o.hasEffect(l.effect, l.intent)
-		case repair.IfBookedByHand:
+		case repair.IfBookedByHand, repair.IfTakenBack:
 			o.putRight(l)
 			return true
 		}

@@ -186,7 +186,7 @@ func (w *world) isAllUp() bool {
 }
 
 // noteWait is called when minutes pass. An outage is a cause to turn back for a purchase whose commands are not all answered.
-// A pause is none, and what has reached the broker in time counts.
+// So is a pause that has said so. Any other is none, and what has reached the broker in time counts.
 func (w *world) noteWait(isOutage bool) {
 	answered := make(map[string]int)
 	for _, one := range w.site.Stored(topicAnswers) {
@@ -195,7 +195,7 @@ func (w *world) noteWait(isOutage bool) {
 	for _, one := range w.ledger.intents {
 		switch {
 		case one.Verb != "checkout" || w.isBooked("confirm", one) || w.isBooked("reject", one):
-		case isOutage && answered[one.Name] < one.commands():
+		case (isOutage || w.ledger.hasWarnedPause()) && answered[one.Name] < one.commands():
 			w.ledger.excuse(one.Name)
 		case w.ledger.hasPause():
 			one.hindrance = "a pause"

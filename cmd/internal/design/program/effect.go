@@ -22,6 +22,8 @@ type effect struct {
 	// orderKey is the ordering key that it puts into the metadata of messages.
 	orderKey    string
 	otherWrites bool // see [design.Action]
+	// starts has the sagas that it starts.
+	starts []start
 	// random says that it makes a random ID.
 	random bool
 	// delegates says that a guard does a part of it, as with billing.Do. That part is the guard's.
@@ -124,6 +126,7 @@ func (w *walk) run(function syntax.Function) {
 			w.takes(call)
 		}
 		w.random = w.random || randomID.MatchString(w.shortName(call))
+		w.started(call, function.In)
 		w.provider(call, function.In)
 		w.posted(call, function.In)
 		w.published(call, function.In)

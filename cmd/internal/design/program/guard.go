@@ -34,6 +34,7 @@ type guard struct {
 	// delegates says that another guard does all that it does.
 	delegates bool
 	runs      map[ast.Node]int // functions
+	starts    []start
 	// order is the ordering key of the messages that its handlers return.
 	order string
 	// settings stands in for the configuration of a service's consumer, which edits make. alsoBy add its further handlers.

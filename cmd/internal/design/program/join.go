@@ -66,6 +66,7 @@ func (r *reader) join() {
 		}
 	}
 	r.findCallers()
+	r.findStarters(open)
 	r.findMakers()
 	r.name()
 	for _, one := range r.order {
@@ -174,7 +175,7 @@ func (r *reader) finish(one *guard) {
 	if !one.Commit.Known() && one.Guard.Is == design.Transaction && len(runs) > 0 && !found.delegates && !one.Sends(design.Outbox) {
 		one.Commit = fact(design.NoTransaction, one.Places...)
 	}
-	one.OtherWrites = found.otherWrites
+	one.OtherWrites, one.starts = found.otherWrites, found.starts
 	for i, write := range found.writes {
 		if found.random && len(write.Is.Fresh) == 0 { // the ID may reach it in a struct
 			found.writes[i].Is.Fresh = []string{design.SomeColumn}

@@ -2,6 +2,7 @@ package program
 
 import (
 	"go/ast"
+	"slices"
 	"strings"
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
@@ -129,4 +130,59 @@ func (r *reader) performer(call *ast.CallExpr, in *syntax.Frame) string {
 		}
 	}
 	return ""
+}
+
+// start is a call of Start for a saga.
+type start struct {
+	saga *guard
+	call *ast.CallExpr
+}
+
+// startsOf returns a start for each saga that a node may start.
+func (r *reader) startsOf(node ast.Node, in *syntax.Frame) (all []start) {
+	call, is := node.(*ast.CallExpr)
+	if !is || len(call.Args) != 3 {
+		return nil
+	}
+	if method, is := call.Fun.(*ast.SelectorExpr); is && method.Sel.Name == "Start" {
+		for _, one := range r.guardOf(syntax.Value{Expr: method.X, In: in}) {
+			if one.Kind == design.Saga {
+				all = append(all, start{one, call})
+			}
+		}
+	}
+	return all
+}
+
+// started notes the start of a saga, which commits with the claim of its handler.
+func (w *walk) started(call *ast.CallExpr, in *syntax.Frame) {
+	if found := w.startsOf(call, in); len(found) > 0 {
+		w.starts, w.commits = append(w.starts, found...), append(w.commits, fact(design.WithClaim, w.at(call)))
+	}
+}
+
+// findStarters lets a saga be repeated by whatever starts it, if all its starts are known. unguarded are the actions without a guard.
+func (r *reader) findStarters(unguarded []*guard) {
+	by := make(map[start][]*guard)
+	for _, one := range unique(slices.Concat(r.order, unguarded)) {
+		for _, own := range one.starts {
+			by[own] = append(by[own], one)
+		}
+	}
+	unknown := make(map[*guard]bool)
+	var known []start
+	r.each(func(_ *syntax.Package, node ast.Node) {
+		for _, one := range r.startsOf(node, nil) {
+			unknown[one.saga], known = unknown[one.saga] || len(by[one]) == 0, append(known, one)
+		}
+	})
+	for _, one := range known {
+		for _, starter := range by[one] {
+			for _, sender := range starter.Senders() {
+				if !unknown[one.saga] && !slices.ContainsFunc(one.saga.Again, func(has design.Fact[design.Sender]) bool { return has.Is == sender }) {
+					one.saga.Again = append(one.saga.Again, fact(sender, r.at(one.call)))
+				}
+			}
+		}
+	}
 }

@@ -3,8 +3,10 @@ package program_test
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
+	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/stretchr/testify/require"
 )
 
@@ -160,6 +162,8 @@ func TestRead_TypedSagasTheirReceiversAndJobsThatOnlyWrite(t *testing.T) {
 	require.Equal(t, `
 checkout, saga, steps
 does: runs reserve, paid and confirm, or compensates them
+again: redelivery
+key: the paid's id, server, everyone
 recovery: resume
 times: retention ~720h
 writes: sale id, in tx
@@ -184,6 +188,13 @@ key: JSON order_id, server, everyone
 recovery: roll back
 times: timeout ~30s, retention ~168h
 
+selling, message, transaction
+from: orders
+again: ~redelivery
+key: JSON order_id, server, everyone
+recovery: roll back
+times: timeout ~30s, retention ~168h
+
 stock, message, transaction
 from: depot
 again: ~redelivery
@@ -202,4 +213,6 @@ times: timeout ~30s, lease ~30s, retention ~720h
 `, all(facts))
 	require.True(t, facts.Actions[0].Steps[1].Event)
 	require.Equal(t, "local", facts.Actions[0].RolledBack)
+	selling := slices.IndexFunc(facts.Actions, func(one design.Action) bool { return one.Name == "selling" })
+	require.Equal(t, design.WithClaim, facts.Actions[selling].Commit.Is)
 }

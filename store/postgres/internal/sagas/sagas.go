@@ -117,19 +117,23 @@ WHERE saga_id = $1 AND version > 1
 ORDER BY version DESC
 LIMIT $2`
 
-// SagaLog returns the history of an instance; see [store.Sagas].
-func (s *Store) SagaLog(ctx context.Context, id dedup.ClaimID, limit int) ([]store.SagaEntry, error) {
-	args := []any{db.UUIDOf(id), limit}
-	entries, err := db.List(ctx, s.db, "list log of saga", limit, s.sql.log, args, func(scan func(...any) error) (e store.SagaEntry, err error) {
+// Log returns the history of an instance; see [store.Sagas].
+func Log(ctx context.Context, s *Store, run runner, id dedup.ClaimID, limit int) (entries []store.SagaEntry, err error) {
+	if limit < 1 || limit > db.MaxListed {
+		return nil, fmt.Errorf("list log of saga: limit: %d is not from 1 to %d", limit, db.MaxListed)
+	}
+	err = run(ctx, db.InOrder, db.Call{SQL: s.sql.log, Args: []any{db.UUIDOf(id), limit}, Each: func(scan func(...any) error) error {
+		var e store.SagaEntry
 		var reason string
-		err = scan(&e.Version, &e.At, &e.Event, &e.Step, &e.Undoing, &e.Attempts, (*string)(&e.Status), &reason, &e.Who, &e.Why)
+		err := scan(&e.Version, &e.At, &e.Event, &e.Step, &e.Undoing, &e.Attempts, (*string)(&e.Status), &reason, &e.Who, &e.Why)
 		if err == nil {
 			e.Reason, err = db.DecodeText(reason)
 		}
-		return e, err
-	})
+		entries = append(entries, e)
+		return err
+	}})
 	slices.Reverse(entries)
-	return entries, err
+	return entries, db.Unavailable("list log of saga", err)
 }
 
 const saveSagaRules = `

@@ -110,6 +110,15 @@ var guards = []guard{
 	{"early-event", "an event that comes before its step is acked", []cut{
 		{"sagas.go", "return engine.Waits(early, early.After)", "return nil"},
 	}},
+	{"in-time", "a timeout fires while its answer or event is unread", []cut{
+		{"timeouts.go", "known, hasAnswers := true,", "return false, true"},
+	}},
+	{"one-step", "each consumer of an event gives it to a step", []cut{
+		{"saga/await.go", "return d.steps[steps[0]].do.event.Source == from", "return true"},
+	}},
+	{"contradiction", "a command that was refused, and has taken effect after all, is not undone", []cut{
+		{"saga/late.go", "e := &effort{Runner: r, definition: undo.of", "return nil"},
+	}},
 
 	// Restores.
 	{"lost-record", "a payment whose record may be lost is made again", []cut{

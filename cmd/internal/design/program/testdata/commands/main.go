@@ -26,7 +26,7 @@ type (
 
 func main() {
 	s := oncebox.New(oncebox.Postgres(""), oncebox.Config{})
-	oncebox.AddSaga(s, saga.Definition[Order]{Name: "checkout", Steps: []saga.Step[Order]{{
+	checkout := oncebox.AddSaga(s, saga.Definition[Order]{Name: "checkout", Steps: []saga.Step[Order]{{
 		Name:       "reserve",
 		Do:         oncebox.Send(s, "depot", func(o *Order) Reserve { return Reserve(*o) }),
 		Compensate: oncebox.Send(s, "depot", func(o *Order) Release { return Release(*o) }),
@@ -36,6 +36,10 @@ func main() {
 	}, {
 		Name: "confirm", Do: oncebox.Step(s, confirm),
 	}}, RolledBack: oncebox.Step(s, reject)})
+	oncebox.Handle(s, "selling", "orders", func(ctx context.Context, _ pgx.Tx, o Paid) error {
+		_, err := checkout.Start(ctx, dedup.Key{Scope: dedup.Global, ID: o.ID}, Order(o))
+		return err
+	})
 	oncebox.HandleCommand(s, "stock", "depot", reserve, release)
 	oncebox.HandleCommandLeased[any, any](s, "mailing", "mails", consumer.Manual(), func(context.Context, Mail) (int, error) { return 0, nil }, nil, nil, nil)
 	oncebox.AddJob(s, jobs.Config{Name: "nightly", Cron: "@daily"}, report)
