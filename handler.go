@@ -314,6 +314,7 @@ type scope struct {
 	outbox  outbox.Config
 	// locksOrder locks the key of each message with an order tag.
 	locksOrder bool
+	feeds      *feeds // nil unless sagas may wait for what a consumer publishes
 }
 
 type scopeKey struct{}

@@ -88,6 +88,9 @@ func (s scope) publish(ctx context.Context, to store.Appender, topic string, val
 	if err != nil {
 		return fmt.Errorf("publish %T: %w", value, err)
 	}
+	if s.feeds != nil {
+		s.feeds.note(encoded)
+	}
 	return nil
 }
 

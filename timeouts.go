@@ -9,9 +9,11 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/sagas/handle"
 	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/outbox"
 )
 
 // The timers of sagas meet the consumers here: a timeout waits for those that could bring its answer, and a receiver learns which
@@ -28,10 +30,8 @@ func (c *core) holdsTimeout(ctx context.Context, wait handle.Wait) (held, known 
 		if !slices.Contains(wait.Consumers, one.name) && (len(wait.Consumers) > 0 || one.takes() != answers) {
 			continue
 		}
-		finished, tells := r.contracts.HasFinished(ctx, one.contract, wait)
-		unread := tells && !finished
-		if unread || one.hasDeferredFor(ctx, wait) { // in this order, since a message is deferred before its ack
-			r.contracts.Hold(ctx, one.name, wait, !unread)
+		held, tells := r.holdsFor(ctx, one, wait)
+		if held {
 			return true, true
 		}
 		known, hasAnswers = known && tells, hasAnswers || one.topic == c.answerTopic()
@@ -40,6 +40,24 @@ func (c *core) holdsTimeout(ctx context.Context, wait handle.Wait) (held, known 
 		return r.holdsForOthers(ctx, wait)
 	}
 	return false, known
+}
+
+// holdsFor is holdsTimeout for one consumer that could bring the answer or the event.
+func (r *run) holdsFor(ctx context.Context, w *wired, wait handle.Wait) (held, known bool) {
+	if w.takes() == events {
+		if wait, held = r.contracts.Upstream(ctx, w.contract, wait); held {
+			return true, true
+		}
+	}
+	switch finished, known := r.contracts.HasFinished(ctx, w.contract, wait); {
+	case known && !finished:
+		r.contracts.Hold(ctx, w.name, wait, "")
+	case w.hasDeferredFor(ctx, wait): // in this order, since a message is deferred before its ack
+		r.contracts.Hold(ctx, w.name, wait, standing.InDeferral)
+	default:
+		return false, known
+	}
+	return true, true
 }
 
 // hasDeferredFor reports whether a consumer may have deferred what an instance waits for.
@@ -68,24 +86,27 @@ func (r *run) holdsForOthers(ctx context.Context, wait handle.Wait) (held, known
 	}
 	finished, known := facts[latest].HasFinished(wait.Began, wait.Deadline)
 	if held = known && !finished; held {
-		r.contracts.Hold(ctx, latest, wait, false)
+		r.contracts.Hold(ctx, latest, wait, "")
 	}
 	return held, known
 }
 
 // describeForSagas tells a consumer's fact how sagas depend on it.
-func (c *core) describeForSagas(w *wired) {
-	w.contract.Sagas = standing.Sagas{Answers: w.takes() == answers, Events: w.takes() == events, Commands: w.receives}
-	if !w.receives || len(c.sagas) == 0 {
+func (r *run) describeForSagas(w *wired) {
+	w.contract.NoteSagas(func(s *standing.Sagas) {
+		s.Answers, s.Events, s.Commands = w.takes() == answers, w.takes() == events, w.receives
+	})
+	w.scope.feeds = r.feedsOf(w)
+	if !w.receives || len(r.sagas) == 0 {
 		return
 	}
-	runner, err := c.runner()
+	runner, err := r.runner()
 	if err != nil { // the start reports it
 		return
 	}
 	for _, one := range handle.LinksOf(runner).Deadlines {
 		if one.Topic == w.topic {
-			w.contract.NoteStep(standing.Step{Saga: one.Saga, Name: one.Step, Timeout: one.Timeout})
+			w.addStep(standing.Step{Saga: one.Saga, Name: one.Step, Timeout: one.Timeout})
 		}
 	}
 }
@@ -95,7 +116,49 @@ func (w *wired) noteStep(command *message.Message) {
 	step := standing.Step{Saga: command.Metadata[address.Saga], Name: address.StepOf(command.Metadata)}
 	step.Timeout, _ = time.ParseDuration(command.Metadata[address.Timeout]) // zero for none
 	if step.Timeout > 0 && address.IsName(step.Name) && len(step.Saga) <= dedup.MaxScopeBytes && headers.IsPlain(step.Saga) {
-		w.contract.NoteStep(step)
+		w.addStep(step)
+	}
+}
+
+func (w *wired) addStep(step standing.Step) {
+	w.contract.NoteSagas(func(s *standing.Sagas) { s.Steps = standing.With(s.Steps, step) })
+}
+
+// feeds learns which events a consumer publishes, in a service that takes part in sagas.
+type feeds struct {
+	of *wired
+	// waiting are the consumers of Await. receives means that another takes commands.
+	waiting  []*wired
+	receives bool
+}
+
+// feedsOf returns nil if the service takes no such part.
+func (r *run) feedsOf(w *wired) *feeds {
+	all := &feeds{of: w}
+	for _, one := range r.wired {
+		if all.receives = all.receives || one.receives; one.takes() == events {
+			all.waiting = append(all.waiting, one)
+		}
+	}
+	if !all.receives && all.waiting == nil {
+		return nil
+	}
+	return all
+}
+
+// note is for each message that the consumer publishes. One that names no type may be of any.
+func (f *feeds) note(published outbox.Message) {
+	feed := standing.Feed{Topic: published.Topic, Type: published.Headers[msgtype.NameMetadata]}
+	for _, one := range f.waiting {
+		for _, awaited := range one.contract.Terms.Types {
+			feed.Awaited = feed.Awaited || one.topic == feed.Topic && (feed.Type == "" || slices.Contains(awaited.Names, feed.Type))
+		}
+	}
+	if len(feed.Type) > dedup.MaxScopeBytes || !headers.IsPlain(feed.Type) {
+		feed.Type = ""
+	}
+	if feed.Awaited || f.receives && feed.Type != "" {
+		f.of.contract.NoteSagas(func(s *standing.Sagas) { s.Feeds = standing.With(s.Feeds, feed) })
 	}
 }
 

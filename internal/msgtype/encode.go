@@ -37,7 +37,7 @@ func (all *Registry) Encode(value any) (*message.Message, error) {
 	}
 	msg := message.NewMessage("", payload)
 	if k.name != "" {
-		msg.Metadata.Set(nameMetadata, k.name)
+		msg.Metadata.Set(NameMetadata, k.name)
 	}
 	order := k.order
 	if order == nil {

@@ -252,7 +252,7 @@ func (m *typedMessage) version() (entity string, version int64, err error) {
 
 // recordedType returns the type that a claim records. If the key has no type, that must be one of the type's known names.
 func (m *typedMessage) recordedType() string {
-	name := m.sent.Metadata[nameMetadata]
+	name := m.sent.Metadata[NameMetadata]
 	if m.KeyHasType() {
 		return name
 	}
@@ -275,7 +275,7 @@ func (m *typedMessage) TypeNames() []string {
 	case m.route == nil:
 		return nil
 	case m.isLenient(): // a claim has only the type in the metadata "name"
-		return append(m.route.names(), m.sent.Metadata[nameMetadata])
+		return append(m.route.names(), m.sent.Metadata[NameMetadata])
 	}
 	return m.route.names()
 }

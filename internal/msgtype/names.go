@@ -14,13 +14,13 @@ import (
 	"github.com/oncebox/oncebox/internal/payload"
 )
 
-// nameMetadata is where oncebox.Publish and Watermill's package cqrs put the name of a type.
-const nameMetadata = "name"
+// NameMetadata is where oncebox.Publish and Watermill's package cqrs put the name of a type.
+const NameMetadata = "name"
 
 var errNoType = errors.New(`message names no type, and its topic has several: send the type as the metadata "name", or Configure a TypeOf`)
 
 // noName stands for the names of a message that has none.
-var noName = []payload.Name{{Source: nameMetadata, Spellings: []string{""}}}
+var noName = []payload.Name{{Source: NameMetadata, Spellings: []string{""}}}
 
 // choose returns the route of a message. For a type that has no handler here, it returns the names that the message gives it.
 func (d *Dispatcher) choose(msg *message.Message) (r *route, names []payload.Name, err error) {
@@ -28,7 +28,7 @@ func (d *Dispatcher) choose(msg *message.Message) (r *route, names []payload.Nam
 		if name := d.settings.TypeOf(msg); name != "" {
 			names = []payload.Name{{Source: "TypeOf", Spellings: []string{name}}}
 		}
-	} else if r = d.byName[msg.Metadata[nameMetadata]]; r != nil {
+	} else if r = d.byName[msg.Metadata[NameMetadata]]; r != nil {
 		return r, nil, nil
 	} else if d.isLenient() {
 		names = payload.PlainNameIn(msg.Metadata)
@@ -168,7 +168,7 @@ var (
 // shown quotes the name of a type, unless it looks like something else.
 func shown(name payload.Name) string {
 	sent := name.Spellings[0]
-	if len(sent) <= longestType && plainType.MatchString(sent) && (!strings.EqualFold(name.Source, nameMetadata) || !personal.MatchString(sent)) {
+	if len(sent) <= longestType && plainType.MatchString(sent) && (!strings.EqualFold(name.Source, NameMetadata) || !personal.MatchString(sent)) {
 		return fmt.Sprintf("%q", sent)
 	}
 	return fmt.Sprintf("(a name of %d bytes in %s)", len(sent), name.Source)

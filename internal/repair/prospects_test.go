@@ -10,6 +10,7 @@ import (
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/internal/triage"
 )
 
 func TestWords_AreThereForEachProspect(t *testing.T) {
@@ -25,7 +26,7 @@ func TestForLetter_NeverAdvisesToRunTheRetryUnderAReusedKey(t *testing.T) {
 	t.Parallel()
 	letter := store.StoredLetter{DeadLetter: store.DeadLetter{Class: dedup.ClassKeyReused}}
 	for _, prospect := range []store.Prospect{store.KeyTaken, store.TooOld} {
-		advice := repair.ForLetter(new(roles.Store), store.Forecast{Letter: letter, Prospect: prospect})
+		advice := repair.ForLetter(new(roles.Store), store.Forecast{Letter: letter, Prospect: prospect}, triage.Undoing{})
 		require.IsType(t, repair.Drop{}, advice.Action)
 		require.Contains(t, repair.LetterText(advice), "unless it is a retry")
 	}
@@ -34,7 +35,7 @@ func TestForLetter_NeverAdvisesToRunTheRetryUnderAReusedKey(t *testing.T) {
 func TestForLetter_DoesNotJustAdviseToRunTheCopyOfAnotherConsumer(t *testing.T) {
 	t.Parallel()
 	letter := store.StoredLetter{DeadLetter: store.DeadLetter{Class: dedup.ClassPermanent, Reason: "it was redriven for consumer billing, which has not come for it"}}
-	advice := repair.ForLetter(new(roles.Store), store.Forecast{Letter: letter, Prospect: store.Runs})
+	advice := repair.ForLetter(new(roles.Store), store.Forecast{Letter: letter, Prospect: store.Runs}, triage.Undoing{})
 	require.IsType(t, repair.Drop{}, advice.Action)
 	require.Contains(t, repair.LetterText(advice), "only if this is that consumer's new name")
 }

@@ -14,6 +14,18 @@ type Sagas struct {
 	Commands bool `json:"commands,omitempty"`
 	// Steps are those that are known to turn back unless it answers in time.
 	Steps []Step `json:"steps,omitempty"`
+	// Feeds are the events that it is known to publish, and for which a step may wait.
+	Feeds []Feed `json:"feeds,omitempty"`
+}
+
+// Feed is a type of event on a topic.
+type Feed struct {
+	Topic string `json:"topic"`
+	Type  string `json:"type,omitempty"`
+	// Awaited means that a saga of the same service waits for it. Otherwise that service only takes the commands of one.
+	Awaited bool `json:"awaited,omitempty"`
+	// Seen is when a process last knew of it.
+	Seen time.Time `json:"seen"`
 }
 
 // Step is one that sends a command.
@@ -26,31 +38,64 @@ type Step struct {
 }
 
 const (
-	// MostSteps bounds the size of a fact.
-	MostSteps = 16
-	// stepLasts is how long a step is kept that no process knows of.
-	stepLasts = 30 * 24 * time.Hour
+	// mostLinks bounds the steps and the feeds of a fact.
+	mostLinks = 16
+	// linkLasts is how long one is kept that no process knows of.
+	linkLasts = 30 * 24 * time.Hour
 )
 
-// Merge returns what a process knows now, with the steps that only others have seen.
+// link is a step or a feed.
+type link[T any] interface {
+	name() [2]string
+	seen() time.Time
+	seenAt(now time.Time) T
+}
+
+func (s Step) name() [2]string           { return [2]string{s.Saga, s.Name} }
+func (s Step) seen() time.Time           { return s.Seen }
+func (s Step) seenAt(now time.Time) Step { s.Seen = now; return s }
+func (f Feed) name() [2]string           { return [2]string{f.Topic, f.Type} }
+func (f Feed) seen() time.Time           { return f.Seen }
+func (f Feed) seenAt(now time.Time) Feed { f.Seen = now; return f }
+
+// With adds a step or a feed to a list, or replaces the one of its name. A full list stays as it is.
+func With[T link[T]](all []T, one T) []T {
+	if i := slices.IndexFunc(all, func(other T) bool { return other.name() == one.name() }); i >= 0 {
+		all[i] = one
+	} else if len(all) < mostLinks {
+		all = append(all, one)
+	}
+	return all
+}
+
+// Merge returns a copy of what a process knows now, with what only others have seen.
 func (s Sagas) Merge(stored Sagas, now time.Time) Sagas {
-	s.Steps = slices.Clone(s.Steps)
-	for i := range s.Steps {
-		s.Steps[i].Seen = now
-	}
-	for _, one := range stored.Steps {
-		if len(s.Steps) < MostSteps && now.Sub(one.Seen) < stepLasts && !slices.ContainsFunc(s.Steps, one.IsLike) {
-			s.Steps = append(s.Steps, one)
-		}
-	}
-	slices.SortFunc(s.Steps, func(a, b Step) int {
-		return cmp.Or(cmp.Compare(a.Timeout, b.Timeout), cmp.Compare(a.Saga, b.Saga), cmp.Compare(a.Name, b.Name))
-	})
+	s.Steps, s.Feeds = merge(s.Steps, stored.Steps, now), merge(s.Feeds, stored.Feeds, now)
+	slices.SortStableFunc(s.Steps, func(a, b Step) int { return cmp.Compare(a.Timeout, b.Timeout) })
 	return s
 }
 
-// IsLike reports whether both are the same step of one saga.
-func (s Step) IsLike(other Step) bool { return s.Saga == other.Saga && s.Name == other.Name }
+func merge[T link[T]](own, stored []T, now time.Time) []T {
+	all := slices.DeleteFunc(slices.Clone(stored), func(one T) bool { return now.Sub(one.seen()) >= linkLasts })
+	for _, one := range own {
+		all = With(all, one.seenAt(now))
+	}
+	return all
+}
+
+// IsFeeding reports whether a saga of the consumer's service waits for what it publishes to a topic.
+func (s Sagas) IsFeeding(topic string) bool {
+	return slices.ContainsFunc(s.Feeds, func(one Feed) bool { return one.Awaited && one.Topic == topic })
+}
+
+// Cause is why timeouts wait for a consumer, although it may have finished its topic. The zero value means that it has not.
+type Cause string
+
+// The causes.
+const (
+	InDeferral Cause = "deferral"
+	InOutbox   Cause = "outbox"
+)
 
 // Held describes the instances whose timeouts wait for a consumer, as one process has seen them.
 type Held struct {
@@ -59,9 +104,9 @@ type Held struct {
 	// Since is the earliest of their deadlines, and Until the latest.
 	Since time.Time `json:"since,omitzero"`
 	Until time.Time `json:"until,omitzero"`
-	// Deferred means that one of them waits for a deferred message.
-	Deferred bool      `json:"deferred,omitempty"`
-	Seen     time.Time `json:"seen,omitzero"`
+	// Cause is that of one of them.
+	Cause Cause     `json:"cause,omitempty"`
+	Seen  time.Time `json:"seen,omitzero"`
 }
 
 // HeldFor is how long an instance counts as held after a runner has last asked. Runners ask every 15 s.
@@ -70,7 +115,7 @@ const HeldFor = 40 * time.Second
 // IsHolding reports whether timeouts wait for the consumer.
 func (f Fact) IsHolding(now time.Time) bool {
 	finished, _ := f.HasFinished(f.Held.Since, f.Held.Until)
-	return f.Held.Count > 0 && now.Sub(f.Held.Seen) < HeldFor && (f.Held.Deferred || !finished)
+	return f.Held.Count > 0 && now.Sub(f.Held.Seen) < HeldFor && (f.Held.Cause != "" || !finished)
 }
 
 // HasFinished reports whether the consumer has acked all that has reached its broker between two times. A loss since the first counts

@@ -75,11 +75,21 @@ func (p Pause) ForSagas(now time.Time) string {
 		}
 		parts = append(parts, fmt.Sprintf("instances of saga %q turn back when step %s has waited for %s, %s", one.Saga, one.Name, Age(one.Timeout), from))
 	}
-	switch {
-	case len(parts) == 0 && p.Sagas.Commands:
-		return "a saga that sends it a command turns back when the Timeout of its step is over, by default after 15m"
-	case p.Sagas.Answers || p.Sagas.Events:
-		return "sagas wait for it, also past their timeouts"
+	if len(parts) == 0 && p.Sagas.Commands {
+		parts = append(parts, "a saga that sends it a command turns back when the Timeout of its step is over, by default after 15m")
+	}
+	var foreign []string
+	isAwaited := p.Sagas.Answers || p.Sagas.Events
+	for _, one := range p.Sagas.Feeds {
+		if isAwaited = isAwaited || one.Awaited; !one.Awaited && !slices.Contains(foreign, one.Type) {
+			foreign = append(foreign, one.Type)
+		}
+	}
+	if isAwaited {
+		parts = append(parts, "sagas wait for it, also past their timeouts")
+	}
+	if len(foreign) > 0 {
+		parts = append(parts, "a saga of another service that waits for its "+quoted(foreign)+" turns back when the Timeout of its step is over")
 	}
 	return strings.Join(parts, "; ")
 }
@@ -179,8 +189,8 @@ func (f Facts) ofPauses() (needs []Need) {
 		case !at.IsZero(), one.Limit() != "":
 			paused.What += "; " + one.Outlook(now)
 		}
-		if one.Sagas.Commands {
-			paused.What += "; " + one.ForSagas(now)
+		if text := one.ForSagas(now); text != "" {
+			paused.What += "; " + text
 		}
 		reports := slices.DeleteFunc(slices.Clone(f.Reports), func(r store.Reported) bool { return r.Consumer.Name != name || r.Consumer.Shadow })
 		if slices.ContainsFunc(reports, func(r store.Reported) bool { return alive(now, r) && one.isIgnoredIn(r) }) {

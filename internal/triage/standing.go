@@ -114,6 +114,8 @@ func (f Facts) ofHeld(name string, fact standing.Fact) Need {
 	switch finished, _ := fact.HasFinished(held.Since, held.Until); {
 	case f.Pauses.Has(name):
 		why = "this consumer is paused"
+	case held.Cause == standing.InOutbox:
+		why = "their events may still be in the outbox"
 	case finished:
 		why = "this consumer has deferred the answer or the event"
 	case fact.Loss.Exists():

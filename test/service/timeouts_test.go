@@ -120,24 +120,33 @@ func TestTimeout_WaitsForTheAnswersOfAnotherProcess(t *testing.T) {
 	m.reaches("o1", store.SagaCompleted)
 }
 
-func TestTimeout_WaitsForEventsThatHaveComeInAnOutage(t *testing.T) {
-	m := startAwaiting(t, time.Hour)
-	const orders = 30
-	for i := range orders {
+const manyOrders = 30
+
+func (m *market) beginOrders() {
+	for i := range manyOrders {
 		m.begin(fmt.Sprint("o", i))
 	}
-	m.awaitWaiting(orders)
+	m.awaitWaiting(manyOrders)
+}
+
+func (m *market) rejectsOnlyTheFirst() {
+	m.reaches("o0", store.SagaRolledBack)
+	m.await("waiting claimed", manyOrders-1)
+	require.Equal(m.t, []string{"rejected o0 ."}, m.book())
+}
+
+func TestTimeout_WaitsForEventsThatHaveComeInAnOutage(t *testing.T) {
+	m := startAwaiting(t, time.Hour)
+	m.beginOrders()
 	require.NoError(t, m.stop())
 	m.exec(`INSERT INTO public.watermill_news (metadata, payload)
-SELECT '{"name": "Approved"}', convert_to(json_build_object('Event', 'e' || i, 'Order', 'o' || i, 'By', 'ann')::text, 'UTF8') FROM generate_series(1, $1::int - 1) AS i`, orders)
+SELECT '{"name": "Approved"}', convert_to(json_build_object('Event', 'e' || i, 'Order', 'o' || i, 'By', 'ann')::text, 'UTF8') FROM generate_series(1, $1::int - 1) AS i`, manyOrders)
 	m.runOut(time.Hour)
 
 	m = &market{shop: m.bed.shop()}
 	m.checkout = oncebox.AddSaga(m.Service, awaiting(m.Service, time.Hour))
 	m.start()
-	m.reaches("o0", store.SagaRolledBack)
-	m.await("waiting claimed", orders-1)
-	require.Equal(t, []string{"rejected o0 ."}, m.book())
+	m.rejectsOnlyTheFirst()
 }
 
 func TestTimeout_WaitsForItsOwnDeferredEventOnly(t *testing.T) {
@@ -162,6 +171,82 @@ func TestTimeout_WaitsForItsOwnDeferredEventOnly(t *testing.T) {
 	m.awaitOverdue(`waiting: 1 instance of saga "checkout" waits past the timeout: this consumer has deferred the answer or the event`)
 	isMended.Store(true)
 	m.reaches("paid", store.SagaCompleted)
+}
+
+func TestTimeout_WaitsForEventsInTheOutbox(t *testing.T) {
+	b := setup(t)
+	config := b.config(tables())
+	config.NoRelay = true
+	m := &market{shop: open(b, b.database(), config)}
+	m.checkout = oncebox.AddSaga(m.Service, awaiting(m.Service, time.Hour))
+	m.start()
+	m.beginOrders()
+	for i := 1; i < manyOrders; i++ {
+		send(m.shop, "news", Approved{fmt.Sprint("e", i), fmt.Sprint("o", i), "ann"})
+	}
+	m.runOut(time.Hour)
+	m.awaitOverdue(`waiting: 30 instances of saga "checkout" wait past the timeout: their events may still be in the outbox`)
+	require.NoError(t, m.stop())
+	m.runOut(time.Hour)
+
+	m = &market{shop: b.shop()}
+	m.checkout = oncebox.AddSaga(m.Service, awaiting(m.Service, time.Hour))
+	m.start()
+	m.rejectsOnlyTheFirst()
+}
+
+// startForwarding has a consumer that approves each paid order, and one that publishes what no saga waits for.
+func startForwarding(b *bed) *market {
+	m := &market{shop: b.shop()}
+	m.checkout = oncebox.AddSaga(m.Service, awaiting(m.Service, time.Hour))
+	oncebox.Handle(m.Service, "settling", "orders", func(ctx context.Context, _ pgx.Tx, o OrderPaid) error {
+		return oncebox.Publish(ctx, "news", Approved{o.OrderID, o.OrderID, "ann"})
+	})
+	oncebox.Handle(m.Service, "billing", "orders", func(ctx context.Context, _ pgx.Tx, o OrderPaid) error {
+		return oncebox.Publish(ctx, "news", Invoiced{o.OrderID})
+	})
+	m.Configure(func(c *oncebox.Settings) { c.Ignore = []string{"Invoiced"} }, "waiting")
+	m.start()
+	return m
+}
+
+func TestTimeout_WaitsForAConsumerThatPublishesItsEvent(t *testing.T) {
+	m := startForwarding(setup(t))
+	m.beginOrders()
+	send(m.shop, "orders", OrderPaid{OrderID: "o1"})
+	m.await("waiting claimed", 1)
+	m.await("billing claimed", 1)
+	require.NoError(t, m.stop())
+
+	m = startForwarding(m.bed) // it knows the publisher only from the store
+	require.Equal(t, "sagas wait for it, also past their timeouts", m.pause("settling"))
+	require.Empty(t, m.pause("billing"))
+	for i := 2; i < manyOrders; i++ {
+		send(m.shop, "orders", OrderPaid{OrderID: fmt.Sprint("o", i)})
+	}
+	m.awaitTopic("orders", manyOrders-1)
+	m.runOut(time.Hour)
+	m.awaitOverdue(`settling: 30 instances of saga "checkout" wait past the timeout: this consumer is paused`)
+	m.resume("settling")
+	m.reaches("o0", store.SagaRolledBack)
+	m.reaches("o1", store.SagaRolledBack) // its second step has timed out
+	m.await("waiting claimed", manyOrders-2)
+	require.ElementsMatch(t, []string{"rejected o0 .", "withdrawn o1 ann.", "rejected o1 ann."}, m.book())
+}
+
+func TestPause_NamesTheEventsForWhichAnotherServiceMayWait(t *testing.T) {
+	m := newMarket(t)
+	receivesInTx(m, neverFails)
+	oncebox.Handle(m.Service, "settling", "orders", func(ctx context.Context, _ pgx.Tx, o OrderPaid) error {
+		return oncebox.Publish(ctx, "news", Invoiced{o.OrderID})
+	})
+	m.start()
+	send(m.shop, "orders", OrderPaid{OrderID: "o1"})
+	m.await("settling claimed", 1)
+	m.pause("settling")
+	m.until("stuck names the event", func() bool {
+		return strings.Contains(m.needs()[triage.Paused], `a saga of another service that waits for its "Invoiced" turns back`)
+	})
 }
 
 func TestAwait_AnEventWaitsForThePausedConsumerThatStartsItsInstance(t *testing.T) {
@@ -219,18 +304,17 @@ func TestDeadline_ThatHasPassedRefusesACommand(t *testing.T) {
 
 func TestDeadline_DoesNotStopACommandThatHasBegun(t *testing.T) {
 	var runs atomic.Int32
-	var deadline time.Time
 	m := startMarket(t, receivesLeased(consumer.SafeToRepeat(time.Hour)), func(context.Context) error {
 		if runs.Add(1) > 1 {
 			return nil
 		}
-		time.Sleep(time.Until(deadline))
-		return errors.New("no answer")
+		return dedup.RetryAfter(errors.New("no answer"), time.Hour)
 	})
 	reserve := m.buy("o1")
-	deadline = time.Now().Add(5 * time.Second)
-	reserve.Metadata[address.Deadline] = deadline.Format(time.RFC3339Nano)
 	m.deliver(reserve)
+	m.until("it is deferred", func() bool { return len(m.column(`SELECT '' FROM `+m.db.Schema+`.inbox_deferred WHERE lease IS NULL`)) == 1 })
+	m.exec(`UPDATE `+m.db.Schema+`.inbox_deferred SET due = now(), metadata = metadata || jsonb_build_object($1::text, $2::text)`,
+		address.Deadline, overdue(reserve).Metadata[address.Deadline])
 	m.reaches("o1", store.SagaCompleted)
 	require.EqualValues(t, 2, runs.Load())
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/standing"
 )
 
 // askTimeout bounds each reading or change of the contracts.
@@ -40,6 +39,7 @@ type Deployment struct {
 
 	peers     peers
 	holds     holds
+	outbox    station
 	positions positions
 	follows   bool  // pauses and rebuilds
 	obeyed    int64 // their last revision
@@ -74,12 +74,11 @@ type Consumer struct {
 	Gate    *feedback.Gate
 	Lineage atomic.Pointer[rebuild.Lineage]
 
-	// Sagas is how they depend on it, as far as the program shows that.
-	Sagas standing.Sagas
-
 	sighted atomic.Pointer[sighting]
 	wanted  atomic.Bool // a timeout waits for a look
-	steps   steps
+	links   links
+	// fed is when the consumers that publish its events were seen to have finished.
+	fed     station
 	outset  *outset // nil if it has stored none
 	drops   drops
 	backlog horizon.Backlog

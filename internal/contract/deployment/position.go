@@ -38,6 +38,7 @@ type positions struct {
 	due     chan reading  // has a value if a look is due at once
 	wanted  chan struct{} // has a value if a timeout waits for a look at a consumer
 	looked  *bell.Bell    // rings after such a look
+	asking  chan struct{} // has a value while a timeout asks about a station
 	told    logs.Tally
 }
 
@@ -64,6 +65,7 @@ func (r *Deployment) beginLooking(ctx context.Context, connection any) {
 	p.broker, _ = connection.(horizon.Watched)
 	p.process.ID, p.due = rand.Text()[:8], make(chan reading, 1)
 	p.wanted, p.looked = make(chan struct{}, 1), bell.New()
+	p.asking = make(chan struct{}, 1)
 	p.process.Host, _ = os.Hostname() // it is only shown
 	if _, p.hasLog = connection.(horizon.Log); p.hasLog {
 		r.look(ctx, r.Store, starting, reading{}, r.Consumers...)
@@ -189,7 +191,7 @@ func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, 
 	}
 	gap := fact.Enter(look)
 	fact.SetReader(process, why != starting && why != stopped)
-	fact.Sagas = c.sagas().Merge(fact.Sagas, now)
+	fact.Sagas = c.sagas(fact.Sagas, now)
 	err = standing.Of(c.Name).Save(ctx, st.Contracts, fact, revision)
 	if lost := (standing.Loss{Count: gap.Count, Remade: gap.Remade, Where: gap.Where}); lost.String() != "" && !errors.Is(err, store.ErrConflict) {
 		r.positions.told.Log(ctx, c.Logger, slog.LevelError, c.Name, "messages are lost: the broker has deleted them before their ack", "consumer", c.Name,

@@ -131,12 +131,12 @@ type hold struct {
 	saga        string
 	deadline    time.Time
 	first, last time.Time // that a runner has asked
-	deferred    bool
+	cause       standing.Cause
 }
 
 // Hold notes that a timeout waits for a consumer of this store, and tells operators if that lasts.
-func (r *Deployment) Hold(ctx context.Context, consumer string, wait handle.Wait, deferred bool) {
-	told := r.holds.note(consumer, wait, deferred)
+func (r *Deployment) Hold(ctx context.Context, consumer string, wait handle.Wait, cause standing.Cause) {
+	told := r.holds.note(consumer, wait, cause)
 	if told.Count == 0 || r.Store.Contracts == nil {
 		return
 	}
@@ -149,7 +149,7 @@ func (r *Deployment) Hold(ctx context.Context, consumer string, wait handle.Wait
 }
 
 // note returns what operators are to be told now, or nothing.
-func (h *holds) note(consumer string, wait handle.Wait, deferred bool) (told standing.Held) {
+func (h *holds) note(consumer string, wait handle.Wait, cause standing.Cause) (told standing.Held) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.held == nil {
@@ -163,7 +163,7 @@ func (h *holds) note(consumer string, wait handle.Wait, deferred bool) (told sta
 	if !own.deadline.Equal(wait.Deadline) {
 		own = hold{saga: wait.Saga, deadline: wait.Deadline, first: now}
 	}
-	if own.last, own.deferred = now, deferred; isKnown || len(all) < mostHeld {
+	if own.last, own.cause = now, cause; isKnown || len(all) < mostHeld {
 		all[wait.Instance] = own
 	}
 	if now.Sub(h.toldAt[consumer]) < tellAfter {
@@ -178,7 +178,7 @@ func (h *holds) note(consumer string, wait handle.Wait, deferred bool) (told sta
 		if told.Count++; told.Since.IsZero() || one.deadline.Before(told.Since) {
 			told.Since = one.deadline
 		}
-		if told.Deferred = told.Deferred || one.deferred; one.deadline.After(told.Until) {
+		if told.Cause = max(told.Cause, one.cause); one.deadline.After(told.Until) {
 			told.Until = one.deadline
 		}
 		if !slices.Contains(told.Sagas, one.saga) {
@@ -189,29 +189,22 @@ func (h *holds) note(consumer string, wait handle.Wait, deferred bool) (told sta
 	return told
 }
 
-// steps are those of the commands that a consumer has had.
-type steps struct {
-	mu    sync.Mutex
-	known []standing.Step
+// links are how sagas depend on a consumer, as far as this process knows.
+type links struct {
+	mu    sync.Mutex // guards known
+	known standing.Sagas
 }
 
-// NoteStep records that a consumer has a command of a step.
-func (c *Consumer) NoteStep(step standing.Step) {
-	s := &c.steps
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if i := slices.IndexFunc(s.known, step.IsLike); i >= 0 {
-		s.known[i] = step
-	} else if len(s.known) < standing.MostSteps {
-		s.known = append(s.known, step)
-	}
+// NoteSagas changes what this process knows of how sagas depend on the consumer. The next look stores it.
+func (c *Consumer) NoteSagas(change func(*standing.Sagas)) {
+	c.links.mu.Lock()
+	defer c.links.mu.Unlock()
+	change(&c.links.known)
 }
 
-// sagas returns how sagas depend on the consumer, as far as this process knows.
-func (c *Consumer) sagas() standing.Sagas {
-	c.steps.mu.Lock()
-	defer c.steps.mu.Unlock()
-	all := c.Sagas
-	all.Steps = slices.Clone(c.steps.known)
-	return all
+// sagas adds that to what is stored.
+func (c *Consumer) sagas(stored standing.Sagas, now time.Time) standing.Sagas {
+	c.links.mu.Lock()
+	defer c.links.mu.Unlock()
+	return c.links.known.Merge(stored, now)
 }

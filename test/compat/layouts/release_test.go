@@ -15,10 +15,11 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/sealed"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/internal/testing/child"
 )
 
 // builds has the releases with these stores.
-var builds = map[string]func() ([]byte, error){"a31056e4": buildOnce("a31056e4"), "e0af4f26": buildOnce("e0af4f26"), "d158059e": buildOnce("d158059e")}
+var builds = map[string]func() (string, error){"a31056e4": buildOnce("a31056e4"), "e0af4f26": buildOnce("e0af4f26"), "d158059e": buildOnce("d158059e")}
 
 var (
 	stepFlag  = flag.String("step", "", "the only step to take, as the release does")
@@ -38,13 +39,9 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// buildOnce returns what compiles these tests with a release's code. With -trimpath, Go's cache keeps its packages.
-func buildOnce(release string) func() ([]byte, error) {
-	const script = `mkdir "$1" && git -C ../../.. archive -o "$1/tree.tar" "$2" && tar -xf "$1/tree.tar" -C "$1" && cp -R . "$1/test/ours" &&
-		cd "$1" && go test -c -vet=off -trimpath -ldflags='-s -w' -o released ./test/ours`
-	return sync.OnceValues(func() ([]byte, error) {
-		return exec.CommandContext(context.Background(), "sh", "-c", script, "sh", filepath.Join(scratch, release), release).CombinedOutput()
-	})
+// buildOnce returns what compiles these tests with a release's code.
+func buildOnce(release string) func() (binary string, err error) {
+	return sync.OnceValues(func() (string, error) { return child.BuildWith(context.Background(), release, filepath.Join(scratch, release), ".") })
 }
 
 // opener returns the store in a place, and what removes that place. keys may be nil.
@@ -59,8 +56,8 @@ func handOver(t *testing.T, open opener) {
 		return
 	}
 	for release, build := range builds {
-		out, err := build()
-		require.NoError(t, err, "build %s, which needs a clone with its history: %s", release, out)
+		_, err := build()
+		require.NoError(t, err)
 		handOverWith(t, release, open)
 	}
 }

@@ -110,6 +110,7 @@ func TestStatements_DoNotReadInProportionToATable(t *testing.T) {
 	}
 	if *reporting {
 		tabulate(m)
+		fmt.Fprintf(&report, "statements a minute of an idle service with a saga: %d, and %d while 100 instances wait\n", idlePerMinute(t, waiting(0)), idlePerMinute(t, waiting(100)))
 		fmt.Fprintf(&report, "GROWTH statements=%d proportional=%d idle_per_minute=%d\n", len(m.most), len(proportional), idlePerMinute(t))
 	}
 }

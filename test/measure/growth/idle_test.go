@@ -3,6 +3,7 @@ package growth_test
 import (
 	"context"
 	"log/slog"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/jobs"
+	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
@@ -23,22 +25,22 @@ import (
 const settling = 30 * time.Second
 
 // idlePerMinute counts the statements of a service with three consumers and a job on the SQL broker, while no message
-// comes. BEGIN and COMMIT count too.
-func idlePerMinute(t *testing.T) int64 {
+// comes. BEGIN and COMMIT count too. more adds to the service.
+func idlePerMinute(t *testing.T, more ...func(*oncebox.Service[pgx.Tx])) int64 {
 	var sent counter
 	config := must(pgxpool.ParseConfig(pgtest.Installed(t)))
 	config.MaxConns, config.ConnConfig.Tracer = 16, &sent
 	pool := must(pgxpool.NewWithConfig(t.Context(), config))
 	defer pool.Close()
 
-	type order struct {
-		ID string `once:"key,nofingerprint"`
-	}
 	s := oncebox.New(oncebox.Pool(pool, postgres.Config{}), oncebox.Config{Broker: sqlqueue.Broker{Create: true}, Logger: slog.New(slog.DiscardHandler)})
 	for _, name := range []string{"billing", "shipping", "mailing"} {
 		oncebox.Handle(s, name, name, func(context.Context, pgx.Tx, order) error { return nil })
 	}
 	s.Job(jobs.Config{Name: "report", Every: day, Recovery: dedup.SafeToRepeat, Do: func(context.Context, time.Time) error { return nil }})
+	for _, add := range more {
+		add(s)
+	}
 
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
@@ -47,6 +49,29 @@ func idlePerMinute(t *testing.T) int64 {
 	time.AfterFunc(settling+time.Minute, func() { counted.Store(sent.Load()); stop() })
 	require.NoError(t, s.Run(ctx))
 	return counted.Load()
+}
+
+type order struct {
+	ID string `once:"key,nofingerprint"`
+}
+
+// waiting adds a saga with so many instances, which wait for an event.
+func waiting(instances int) func(*oncebox.Service[pgx.Tx]) {
+	return func(s *oncebox.Service[pgx.Tx]) {
+		key := func(o order) dedup.Key { return dedup.Key{Scope: dedup.Global, ID: o.ID} }
+		checkout := oncebox.AddSaga(s, saga.Definition[order]{Name: "checkout", Steps: []saga.Step[order]{
+			{Name: "paid", Timeout: day, Do: oncebox.Await[order](s, "clearing", "payments", key, nil)},
+		}})
+		s.Go(func(ctx context.Context) error {
+			for i := range instances {
+				if _, err := checkout.Start(ctx, key(order{strconv.Itoa(i)}), order{}); err != nil {
+					return err
+				}
+			}
+			<-ctx.Done()
+			return nil
+		})
+	}
 }
 
 // counter is a tracer of pgx that counts statements.

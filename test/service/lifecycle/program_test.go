@@ -129,6 +129,8 @@ type role struct {
 	Folds bool
 	// Publishes sends an event for each message.
 	Publishes bool
+	// Timeouts are those of the steps of a checkout, for the role selling.
+	Timeouts struct{ Charge, Paid time.Duration }
 
 	startNow, republish        bool
 	startAt                    time.Time
@@ -220,14 +222,15 @@ func writeDocument(ctx context.Context, db *mongo.Database, l line) error {
 	return err
 }
 
-// serve runs no relay, so that events stay in the outbox.
+// serve runs a relay only for the shop, so that other events stay in the outbox.
 func serve[Tx any](ctx context.Context, p program, log io.Writer, db oncebox.Database[Tx], write func(context.Context, Tx, line) error) error {
 	on, err := p.broker()
 	if err != nil {
 		return err
 	}
 	logger := slog.New(slog.NewTextHandler(log, nil))
-	s := oncebox.New(db, oncebox.Config{Broker: on, NoSignals: true, NoSweeper: true, NoRelay: true, NoMetrics: true, LookEvery: -1, Logger: logger})
+	isShop := p.Roles[0].Name == selling || p.Roles[0].Name == till
+	s := oncebox.New(db, oncebox.Config{Broker: on, NoSignals: true, NoSweeper: true, NoRelay: !isShop, NoMetrics: true, LookEvery: -1, Logger: logger})
 	if text := p.Roles[0].unreadable; text != "" {
 		oncebox.Describe(s, oncebox.Type[Entry]{Decode: func(payload []byte) (e Entry, err error) {
 			if bytes.Contains(payload, []byte(text)) {
@@ -238,6 +241,10 @@ func serve[Tx any](ctx context.Context, p program, log io.Writer, db oncebox.Dat
 		}})
 	}
 	for _, r := range p.Roles {
+		if isShop {
+			addShop(s, p, r, write)
+			continue
+		}
 		add(s, p, r, write)
 		s.Configure(func(c *oncebox.Settings) {
 			c.Group, c.MaxAttempts, c.HandlerTimeout = p.groupOf(r.Name), 1, p.AckTimeout/2

@@ -1,25 +1,21 @@
 package lifecycle_test
 
 import (
-	"os/exec"
-	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/store"
 )
 
-// buildWith compiles the program with a release's code. With -trimpath, Go's cache keeps its packages.
+// buildWith compiles the program with a release's code.
 func buildWith(t *testing.T, release string) (binary string) {
 	t.Helper()
-	const script = `git -C ../../.. archive -o "$1/tree.tar" "$2" && tar -xf "$1/tree.tar" -C "$1" && mkdir "$1/test/ours" &&
-		cp program_test.go "$1/test/ours" && cd "$1" && go test -c -vet=off -trimpath -ldflags='-s -w' -o released ./test/ours`
-	folder := t.TempDir()
-	out, err := exec.CommandContext(t.Context(), "sh", "-c", script, "sh", folder, release).CombinedOutput()
-	require.NoError(t, err, "build %s, which needs a clone with its history: %s", release, out)
-	return filepath.Join(folder, "released")
+	binary, err := child.BuildWith(t.Context(), release, t.TempDir(), "program_test.go", "shop_test.go")
+	require.NoError(t, err)
+	return binary
 }
 
 func TestRebuild_ThatAReleaseHasBegunGoesOn(t *testing.T) {

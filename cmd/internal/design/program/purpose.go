@@ -45,6 +45,7 @@ func (r *reader) purpose(does []work) design.Fact[string] {
 const (
 	answersSagas = "receives other services' replies to saga commands"
 	awaitsEvents = "gives events to the sagas that wait for them"
+	startsSaga   = "starts a saga"
 )
 
 // inner are the functions behind the program's own middleware.

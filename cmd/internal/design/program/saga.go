@@ -166,7 +166,9 @@ func (r *reader) findStarters(unguarded []*guard) {
 	by := make(map[start][]*guard)
 	for _, one := range unique(slices.Concat(r.order, unguarded)) {
 		for _, own := range one.starts {
-			by[own] = append(by[own], one)
+			if by[own] = append(by[own], one); one.Does.Is == "" {
+				one.Does = fact(startsSaga, r.at(own.call))
+			}
 		}
 	}
 	unknown := make(map[*guard]bool)
