@@ -121,7 +121,14 @@ func (w *wired) noteStep(command *message.Message) {
 }
 
 func (w *wired) addStep(step standing.Step) {
-	w.contract.NoteSagas(func(s *standing.Sagas) { s.Steps = standing.With(s.Steps, step) })
+	w.noteSagas(func(s *standing.Sagas) { s.Steps = standing.With(s.Steps, step) })
+}
+
+// noteSagas stores at once what is new, since a pause or a crash may follow.
+func (w *wired) noteSagas(change func(*standing.Sagas)) {
+	if r := w.scope.of.running.Load(); w.contract.NoteSagas(change) && r != nil {
+		r.contracts.LookSoon()
+	}
 }
 
 // feeds learns which events a consumer publishes, in a service that takes part in sagas.
@@ -158,7 +165,7 @@ func (f *feeds) note(published outbox.Message) {
 		feed.Type = ""
 	}
 	if feed.Awaited || f.receives && feed.Type != "" {
-		f.of.contract.NoteSagas(func(s *standing.Sagas) { s.Feeds = standing.With(s.Feeds, feed) })
+		f.of.noteSagas(func(s *standing.Sagas) { s.Feeds = standing.With(s.Feeds, feed) })
 	}
 }
 

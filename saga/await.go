@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/sagas/handle"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/store"
@@ -88,7 +89,22 @@ func (r *Runner) deliverTo(ctx context.Context, id dedup.ClaimID, from handle.So
 	if errors.Is(err, store.ErrNoSaga) && !newest.brings(steps, from) {
 		return nil
 	}
-	return &stepError{letter.Step{Saga: newest.name, Name: newest.plan[steps[0]].Name, Instance: id}, err}
+	at := steps[0]
+	if len(steps) > 1 && errors.Is(err, letter.ErrLateEvent) {
+		at = r.stepWithoutEvent(ctx, newest, id, steps)
+	}
+	return &stepError{letter.Step{Saga: newest.name, Name: newest.plan[at].Name, Instance: id}, err}
+}
+
+// stepWithoutEvent returns the first of these steps that has had no event, or else the last. Only the log knows, once steps are undone.
+func (r *Runner) stepWithoutEvent(ctx context.Context, d *definition, id dedup.ClaimID, steps []int) (at int) {
+	log, _ := r.store.SagaLog(ctx, id, longestLog) // it only names a letter's step
+	for _, at = range steps {
+		if outcomeIn(log, address.Address{Step: d.plan[at].Name, Generation: 1}) != succeeded {
+			break
+		}
+	}
+	return at
 }
 
 // stepError names the step of an event, for its dead letter.

@@ -52,6 +52,8 @@ func (r *Runner) takeLate(ctx context.Context, d *definition, current store.Saga
 	switch {
 	case before == refused && now == succeeded:
 		return d.afterAllDone(ctx, current, in)
+	case before == refused && slices.ContainsFunc(log, func(one store.SagaEntry) bool { return one.Reason == noteAfterAll(to) }):
+		return outcome{}, errContradicts
 	case to.Undo > 0 && before == "" && outcomeIn(log, to.Action()) == refused && now == succeeded: // it is from undoLate
 		return outcome{}, errHarmless
 	case to.Undo > 0 && now == refused && (before == succeeded || outcomeIn(log, to.Action()) == refused):
@@ -87,6 +89,17 @@ func outcomeIn(log []store.SagaEntry, of address.Address) event {
 	return ""
 }
 
+// noteAfterAll is what the log says when a success has overruled the refusal of an action.
+//
+// Invariant: the text is stored, so it never changes.
+func noteAfterAll(to address.Address) string {
+	what, try := "step", to.Generation
+	if to.Undo > 0 {
+		what, try = "the undoing of step", to.Undo
+	}
+	return fmt.Sprintf("its receiver had refused try %d of %s %s, and has done it after all", try, what, to.Step)
+}
+
 // afterAllDone returns what becomes of an instance when an action that was refused has taken effect.
 func (d *definition) afterAllDone(ctx context.Context, current store.Saga, in lateAnswer) (out outcome, err error) {
 	to, rule := in.to, d.plan[d.plan.index(in.to.Step)]
@@ -99,7 +112,7 @@ func (d *definition) afterAllDone(ctx context.Context, current store.Saga, in la
 	case current.Unreadable != nil:
 		return out, dedup.NotNow(current.Unreadable)
 	case isParkedForIt:
-		out = outcome{what: marked, note: "its receiver had refused it, and has done it after all"}
+		out = outcome{what: marked, note: noteAfterAll(to)}
 		out.data, err = d.action(current.SagaState).receive(resume(ctx, current), current.Data, in.Message)
 		if dedup.ClassOf(err) == dedup.ClassPermanent {
 			err = errContradicts

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/sagas/handle"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -73,8 +74,8 @@ func (v versions) retentionOf(name string) (longest time.Duration) {
 	return longest
 }
 
-// errNewer says that an instance follows a newer definition than those that are known.
-var errNewer = errors.New("instance is newer than this process")
+// errNewer says that an instance follows a newer definition than those that are known. A service defers its messages, for any process to try.
+var errNewer error = &handle.EarlyError{After: 2 * time.Second, Newer: true}
 
 // adopt returns an error unless the instance's completed and current steps are a prefix of the definition.
 func (d *definition) adopt(found store.SagaState) error {

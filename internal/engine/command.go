@@ -117,6 +117,9 @@ func (d *delivery) classOfStray(class dedup.Class, err error) dedup.Class {
 	return class
 }
 
+// RestoredUntil returns the end of what the latest known restore has lost, or zero. It needs no I/O.
+func (c *Core) RestoredUntil() time.Time { return c.restores.Known().Until }
+
 // MayHaveBegun reports whether the intent that runs in ctx may have begun before this run, although its claim was free. sent is
 // no later than its message.
 func (c *Core) MayHaveBegun(ctx context.Context, sent time.Time) (bool, error) {

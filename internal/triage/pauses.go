@@ -68,7 +68,10 @@ func (p Pause) Outlook(now time.Time) string { return outlook(p.DropsAt(), p.Lim
 // ForSagas says what the pause does to sagas, or is empty.
 func (p Pause) ForSagas(now time.Time) string {
 	var parts []string
-	for _, one := range p.Sagas.Steps {
+	for i, one := range p.Sagas.Steps {
+		if slices.ContainsFunc(p.Sagas.Steps[:i], func(sooner standing.Step) bool { return sooner.Saga == one.Saga }) {
+			continue
+		}
 		from := "from now on"
 		if left := p.Oldest.Add(one.Timeout).Sub(now); left > 0 {
 			from = "the first in about " + Age(left)

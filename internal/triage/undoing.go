@@ -1,6 +1,7 @@
 package triage
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -19,6 +20,8 @@ type Undoing struct {
 	Status   store.SagaStatus
 	// Undone are the steps that it has compensated, and Pending those that it will, in that order.
 	Undone, Pending []string
+	// Kept are the steps that have taken an event, and have no compensation.
+	Kept []string
 }
 
 // mostEntries is the largest page of [store.Sagas].SagaLog.
@@ -40,34 +43,42 @@ func UndoingOf(ctx context.Context, st *roles.Store, one store.StoredLetter) (u 
 	if err != nil {
 		return u, err
 	}
+	rules, err := rulesOf(ctx, st.Sagas, found)
 	u.Instance, u.Status = found.ID, found.Status
 	for _, entry := range log {
-		if entry.Undoing && (entry.Event == "succeeded" || entry.Event == "marked_done") {
+		switch {
+		case entry.Event != "succeeded" && entry.Event != "marked_done":
+		case entry.Undoing:
 			u.Undone = append(u.Undone, entry.Step)
+		case (found.Undoing || found.Status == store.SagaRolledBack) && slices.Contains(rules, stepRule{Name: entry.Step, Event: true}):
+			u.Kept = append(u.Kept, entry.Step)
 		}
 	}
-	if found.Undoing {
-		u.Pending, err = pendingOf(ctx, st.Sagas, found)
+	for _, done := range slices.Backward(found.Done) { // without its rules, each step may have a compensation
+		if found.Undoing && !slices.ContainsFunc(rules, func(one stepRule) bool { return one.Name == done.Name && one.Undo == "" }) {
+			u.Pending = append(u.Pending, done.Name)
+		}
 	}
 	return u, err
 }
 
-// pendingOf returns the steps that an instance is still to compensate. Without its rules, those are all that it has done.
-func pendingOf(ctx context.Context, st store.Sagas, found store.Saga) (steps []string, err error) {
-	type rule struct{ Name, Undo string }
-	var rules []rule
-	if stored, err := st.SagaRules(ctx, found.Name, found.Definition); err == nil {
-		_ = json.Unmarshal(stored, &rules) // damaged ones count as missing
-	} else if !errors.Is(err, store.ErrNoSagaRules) {
-		return nil, err
-	}
-	for _, done := range slices.Backward(found.Done) {
-		if !slices.Contains(rules, rule{Name: done.Name}) {
-			steps = append(steps, done.Name)
-		}
-	}
-	return steps, nil
+type stepRule struct {
+	Name, Undo string
+	Event      bool
 }
+
+// rulesOf returns the stored rules of an instance's steps, or nil.
+func rulesOf(ctx context.Context, st store.Sagas, found store.Saga) (rules []stepRule, err error) {
+	stored, err := st.SagaRules(ctx, found.Name, found.Definition)
+	if errors.Is(err, store.ErrNoSagaRules) {
+		return nil, nil
+	}
+	_ = json.Unmarshal(stored, &rules) // damaged ones count as missing
+	return rules, err
+}
+
+// rolledBack is the step whose compensation is a definition's RolledBack.
+const rolledBack = "rolled-back"
 
 // String says it in a sentence, or is empty.
 func (u Undoing) String() string {
@@ -75,14 +86,19 @@ func (u Undoing) String() string {
 		return ""
 	}
 	list := func(steps []string) string {
-		if len(steps) == 0 {
-			return "nothing"
-		}
-		return strings.Join(steps, ", ")
+		return strings.Join(slices.DeleteFunc(slices.Clone(steps), func(one string) bool { return one == rolledBack }), ", ")
 	}
-	text := "Its saga is " + string(u.Status) + ", and has undone " + list(u.Undone) + "."
-	if len(u.Pending) > 0 {
-		text += " It will undo " + list(u.Pending) + "."
+	text := "Its saga is " + string(u.Status) + ", and has undone " + cmp.Or(list(u.Undone), "nothing") + "."
+	if pending := list(u.Pending); pending != "" {
+		text += " It will undo " + pending + "."
+	}
+	if slices.Contains(u.Undone, rolledBack) {
+		text += " Its RolledBack has run."
+	} else if slices.Contains(u.Pending, rolledBack) {
+		text += " Its RolledBack is still to run."
+	}
+	if len(u.Kept) > 0 {
+		text += " It has no compensation for the event that has passed " + list(u.Kept) + "."
 	}
 	return text
 }

@@ -257,6 +257,36 @@ func TestAwait_ServesTwoVersionsOfASaga(t *testing.T) {
 	require.ElementsMatch(t, []string{"confirmed old ann.", "confirmed new ."}, m.book())
 }
 
+func TestAwait_AnEventForALaterVersionHoldsUpNoOther(t *testing.T) {
+	older := startAwaiting(t, time.Hour)
+	later := &market{shop: older.bed.shop()}
+	definition := awaiting(later.Service, time.Hour)
+	definition.Version = 2
+	later.checkout = oncebox.AddSaga(later.Service, definition)
+	later.begin("new")
+	older.begin("old")
+	send(older.shop, "news", Approved{"e1", "new", "ann"}, Cleared{Event: "e2", Order: "new"}, Approved{"e3", "old", "ann"}, Cleared{Event: "e4", Order: "old"})
+	older.reaches("old", store.SagaCompleted)
+	later.start()
+	later.reaches("new", store.SagaCompleted)
+}
+
+func TestAwait_TheLetterOfALateEventNamesItsStepAndWhatIsKept(t *testing.T) {
+	m := instalments(t, "deposits", "deposits")
+	m.begin("o1")
+	send(m.shop, "news", Approved{"e1", "o1", "ann"})
+	m.await("deposits claimed", 1)
+	m.awaitWaiting(1)
+	m.runOut(time.Hour)
+	m.reaches("o1", store.SagaRolledBack)
+	send(m.shop, "news", Approved{"e2", "o1", "ann"})
+	letter := m.forecast("deposits").Letter
+	require.Contains(t, letter.Reason, `step rest of saga "checkout"`)
+	undoing, err := triage.UndoingOf(t.Context(), roles.Of(m.Store()), letter)
+	require.NoError(t, err)
+	require.Equal(t, "Its saga is ROLLED_BACK, and has undone nothing. It has no compensation for the event that has passed deposit.", undoing.String())
+}
+
 func TestRolledBack_RunsForAnInstanceThatBeganWithoutIt(t *testing.T) {
 	m := &market{shop: setup(t).shop()}
 	later := awaiting(m.Service, time.Hour)

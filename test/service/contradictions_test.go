@@ -1,13 +1,19 @@
 package service_test
 
 import (
+	"context"
+	"errors"
 	"testing"
+	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/saga"
@@ -84,6 +90,22 @@ func TestContradiction_OfARefusalThatHasParkedItsInstanceMovesThatOn(t *testing.
 	m.reaches("unwanted", store.SagaCompensationFailed)
 	m.done(release)
 	m.reaches("unwanted", store.SagaRolledBack)
+}
+
+func TestContradiction_OfAContradictionIsUrgent(t *testing.T) {
+	b := setup(t)
+	require.NoError(t, whole.Declare(t.Context(), roles.Of(b.shop().Store()).Contracts, time.Now().Add(-restoredAgo), false))
+	m := marketOn(b)
+	receivesInTx(m, func(context.Context) error { return dedup.Permanent(errors.New("it is gone")) })
+	m.start()
+	m.done(m.buy("unwanted"))
+	release := m.next()
+	m.refused(release)
+	m.reaches("unwanted", store.SagaCompensationFailed)
+	m.done(release)
+	m.reaches("unwanted", store.SagaRolledBack)
+	m.deliver(release) // to a receiver that was restored, and refuses it again
+	m.hasUrgentLetter(contradicts)
 }
 
 func TestContradiction_OfARefusalThatAnOperatorHasRetriedIsUrgent(t *testing.T) {

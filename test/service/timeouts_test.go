@@ -312,7 +312,9 @@ func TestDeadline_DoesNotStopACommandThatHasBegun(t *testing.T) {
 	})
 	reserve := m.buy("o1")
 	m.deliver(reserve)
-	m.until("it is deferred", func() bool { return len(m.column(`SELECT '' FROM `+m.db.Schema+`.inbox_deferred WHERE lease IS NULL`)) == 1 })
+	m.until("it is deferred", func() bool {
+		return len(m.column(`SELECT '' FROM `+m.db.Schema+`.inbox_deferred WHERE lease IS NULL`)) == 1
+	})
 	m.exec(`UPDATE `+m.db.Schema+`.inbox_deferred SET due = now(), metadata = metadata || jsonb_build_object($1::text, $2::text)`,
 		address.Deadline, overdue(reserve).Metadata[address.Deadline])
 	m.reaches("o1", store.SagaCompleted)

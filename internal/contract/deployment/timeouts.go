@@ -195,12 +195,18 @@ type links struct {
 	known standing.Sagas
 }
 
-// NoteSagas changes what this process knows of how sagas depend on the consumer. The next look stores it.
-func (c *Consumer) NoteSagas(change func(*standing.Sagas)) {
+// NoteSagas changes what this process knows of how sagas depend on the consumer. It reports whether a step or a feed is new.
+func (c *Consumer) NoteSagas(change func(*standing.Sagas)) (isNew bool) {
 	c.links.mu.Lock()
 	defer c.links.mu.Unlock()
-	change(&c.links.known)
+	known := &c.links.known
+	before := len(known.Steps) + len(known.Feeds)
+	change(known)
+	return len(known.Steps)+len(known.Feeds) > before
 }
+
+// LookSoon has the facts of all consumers stored.
+func (r *Deployment) LookSoon() { r.positions.lookWith(reading{}) }
 
 // sagas adds that to what is stored.
 func (c *Consumer) sagas(stored standing.Sagas, now time.Time) standing.Sagas {

@@ -86,10 +86,17 @@ func (r *Runner) sagaLinks() *Links { return &r.links }
 // LinksOf returns those of a *saga.Runner. The caller may change them before it runs.
 func LinksOf(runner interface{ sagaLinks() *Links }) *Links { return runner.sagaLinks() }
 
-// EarlyError is the error of an event that must come again.
+// EarlyError is the error of an event or an answer that must come again.
 type EarlyError struct {
 	// After is how long it should wait.
 	After time.Duration
+	// Newer means that it waits for a process with the version of its instance, and not for its step.
+	Newer bool
 }
 
-func (*EarlyError) Error() string { return "its instance has not reached the step that waits for it" }
+func (e *EarlyError) Error() string {
+	if e.Newer {
+		return "instance is newer than this process"
+	}
+	return "its instance has not reached the step that waits for it"
+}

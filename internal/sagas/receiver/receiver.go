@@ -373,5 +373,9 @@ func (c *command) answerRefused(ctx context.Context, why error) error {
 			return err
 		}
 	}
-	return c.answer(ctx, saga.Refused(c.in(ctx), why.Error()), true)
+	refusal := saga.Refused(c.in(ctx), why.Error())
+	if until := engine.CoreOf(c.Engine).RestoredUntil(); !until.IsZero() { // it may contradict a success that has come since its first refusal
+		refusal.UUID = dedup.CopyMessageID(refusal.UUID, until.UTC().Format(time.RFC3339))
+	}
+	return c.answer(ctx, refusal, true)
 }

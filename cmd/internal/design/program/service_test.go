@@ -189,6 +189,7 @@ recovery: roll back
 times: timeout ~30s, retention ~168h
 
 selling, message, transaction
+does: starts a saga
 from: orders
 again: ~redelivery
 key: JSON order_id, server, everyone
