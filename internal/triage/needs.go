@@ -18,6 +18,8 @@ import (
 
 // Need is a rule that holds for something.
 type Need struct {
+	// Noun replaces that of its rule, unless it is empty.
+	Noun string
 	// Kind names the rule.
 	Kind Kind
 	// Whose is the consumer, saga or job, or a part such as "outbox". What is the problem: "3 dead letters".

@@ -114,7 +114,8 @@ func (f Facts) ofLetters(of store.ConsumerState) []Need {
 	}
 	urgent := LateEffects.counted(of.Name, int64(len(late)), since)
 	if slices.ContainsFunc(late, func(one store.StoredLetter) bool { return !letter.Says(one.Reason, letter.ErrAfterUndoing) }) {
-		urgent[0].What = plural.Counted(urgent[0].Count, "answer") + " against which the saga has acted"
+		const against = " against which the saga has acted"
+		urgent[0].Noun, urgent[0].What = "answers"+against, plural.Counted(urgent[0].Count, "answer")+against
 	}
 	return append(needs, withSteps(urgent, late)...)
 }

@@ -64,7 +64,7 @@ func waiting(now look) []waitingView {
 	for _, one := range now.Needs() {
 		rule := one.Kind.Rule()
 		views = append(views, waitingView{
-			string(one.Kind), cmp.Or(rule.Noun, one.What), one.Whose, max(one.Count, 1), cli.Instant(one.Since), repair.Line(repair.ForNeed(one).Look), rule.URL(),
+			string(one.Kind), cmp.Or(one.Noun, rule.Noun, one.What), one.Whose, max(one.Count, 1), cli.Instant(one.Since), repair.Line(repair.ForNeed(one).Look), rule.URL(),
 		})
 	}
 	return views
