@@ -190,6 +190,9 @@ func (l *ledger) giveUpLost(consumer string) bool {
 		l.losses[consumer] = false
 		for _, one := range l.intents {
 			one.lost = one.deleted
+			if one.lost && slices.Contains([]string{"answering", "clearing", "deposit", "balance"}, consumer) { // it has lost its answer, or its payment
+				l.excuse(one.Name)
+			}
 		}
 	}
 	return may
