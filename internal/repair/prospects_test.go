@@ -9,8 +9,8 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/internal/triage"
+	"github.com/oncebox/oncebox/store"
 )
 
 func TestWords_AreThereForEachProspect(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer/sealed"
-	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/internal/testing/child"
+	"github.com/oncebox/oncebox/store"
 )
 
 // builds has the releases with these stores.
@@ -41,7 +41,9 @@ func TestMain(m *testing.M) {
 
 // buildOnce returns what compiles these tests with a release's code.
 func buildOnce(release string) func() (binary string, err error) {
-	return sync.OnceValues(func() (string, error) { return child.BuildWith(context.Background(), release, filepath.Join(scratch, release), ".") })
+	return sync.OnceValues(func() (string, error) {
+		return child.BuildWith(context.Background(), release, filepath.Join(scratch, release), ".")
+	})
 }
 
 // opener returns the store in a place, and what removes that place. keys may be nil.

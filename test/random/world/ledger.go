@@ -183,6 +183,11 @@ func (l *ledger) noteDeletion(consumer string, before time.Time, isCertain bool)
 	}
 }
 
+// movesSagas reports whether a consumer takes the answers or the payments of purchases.
+func movesSagas(consumer string) bool {
+	return slices.Contains([]string{"answering", "clearing", "deposit", "balance"}, consumer)
+}
+
 // giveUpLost is what the operator does about a reported loss. It reports whether the consumer can have had one.
 func (l *ledger) giveUpLost(consumer string) bool {
 	_, may := l.losses[consumer]
@@ -190,7 +195,7 @@ func (l *ledger) giveUpLost(consumer string) bool {
 		l.losses[consumer] = false
 		for _, one := range l.intents {
 			one.lost = one.deleted
-			if one.lost && slices.Contains([]string{"answering", "clearing", "deposit", "balance"}, consumer) { // it has lost its answer, or its payment
+			if one.lost && movesSagas(consumer) {
 				l.excuse(one.Name)
 			}
 		}

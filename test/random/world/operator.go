@@ -220,6 +220,9 @@ func (o operator) letters(which repair.ListLetters) (all []letter) {
 		if !read.intent.holds || whole.Class == dedup.ClassExpired || whole.Class == dedup.ClassKeyReused {
 			read.intent.passable[r.name] = true
 		}
+		if whole.Class == dedup.ClassExpired && movesSagas(r.name) {
+			o.ledger.excuse(read.intent.Name)
+		}
 		all = append(all, read)
 	}
 	return all
