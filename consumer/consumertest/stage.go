@@ -121,7 +121,7 @@ func (s *stage) move() bool {
 	case len(s.mail) > 0:
 		s.deliverNext()
 	case resting:
-		s.mail, s.unread, s.late = append(s.unread, s.late...), nil, nil
+		s.mail, s.unread, s.late = slices.Concat(s.unread, s.late), nil, nil
 		return len(s.mail) > 0
 	case arrives:
 		s.arrive(at)

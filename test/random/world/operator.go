@@ -15,6 +15,7 @@ import (
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/repair/erasure"
 	"github.com/oncebox/oncebox/internal/roles"
+	sagaletter "github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -212,7 +213,7 @@ func (o operator) letters(which repair.ListLetters) (all []letter) {
 			continue
 		}
 		one.Letter = whole
-		read := letter{one, o.ledger.intent(idIn(whole.Payload)), r.name}
+		read := letter{one, o.ledger.intent(o.idOf(whole)), r.name}
 		if r.topic == topicDepot || r.topic == topicTill {
 			read.effect = whole.Metadata["name"]
 		}
@@ -226,6 +227,16 @@ func (o operator) letters(which repair.ListLetters) (all []letter) {
 		all = append(all, read)
 	}
 	return all
+}
+
+// idOf returns that of a letter's intent. An answer without a result shows it only by its instance.
+func (o operator) idOf(one store.StoredLetter) string {
+	id := idIn(one.Payload)
+	if step, named := sagaletter.StepOf(one.Reason); named && id == "" {
+		instance, _ := o.store.Sagas.FindSaga(context.Background(), step.Instance) // it may be swept
+		id = instance.Key.ID
+	}
+	return id
 }
 
 func (l letter) only() repair.Letters { return repair.Letters{IDs: [][16]byte{l.Letter.ID}} }
