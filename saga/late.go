@@ -58,6 +58,8 @@ func (r *Runner) takeLate(ctx context.Context, d *definition, current store.Saga
 		return outcome{}, errHarmless
 	case to.Undo > 0 && now == refused && (before == succeeded || outcomeIn(log, to.Action()) == refused):
 		return outcome{}, errContradicts
+	case now == refused && before == succeeded && to.Began != began(current) && (lostRun{log: log}).began() == "": // the success was that of another command
+		return outcome{}, errHarmless
 	case to.Undo == 0 && now == refused && !back && slices.Contains(current.Done, store.DoneStep{Name: to.Step, Generation: to.Generation}):
 		if _, err := d.plan.advance(current.SagaState, turned); err == nil && before == succeeded && !in.isRestored {
 			return outcome{what: turned, err: fmt.Errorf("step %s was done, and is now %w", to.Step, in.said.err)}, nil
