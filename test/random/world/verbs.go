@@ -153,7 +153,16 @@ func draw(seed uint64) story {
 	for range 8 + d.IntN(20) {
 		s = append(s, d.step(rig.Pick(d.Rand, urn, func(one verb) int { return one.weight })))
 	}
+	if at := slices.IndexFunc(s, func(one step) bool { return one.Verb == "checkout" }); at >= 0 && d.IntN(5) == 0 {
+		s = slices.Replace(s, at, at+1, d.pausedAround(s[at])...)
+	}
 	return s
+}
+
+// pausedAround lets a pause outlast the timeouts of a purchase that is paid in time. Chance would hardly bring that about.
+func (d *drawing) pausedAround(checkout step) story {
+	pause, wait := step{Verb: "pause", Name: d.among([]string{"answering", "answering", "clearing", "till", "stock"})}, step{Verb: "wait", Name: "20m"}
+	return story{pause, checkout, {Verb: "pay", Name: checkout.Name}, wait, wait}
 }
 
 func (d *drawing) step(of verb) step {
