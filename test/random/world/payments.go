@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/repair/compare"
 	"github.com/oncebox/oncebox/internal/repair/payments"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -42,7 +43,7 @@ func (o operator) decideRecord(claim dedup.ClaimID) {
 		o.choose(choices, func(premise repair.Premise) bool { return premise == repair.IfGivenUp })
 		return
 	}
-	if wanted.kind == "refund" && o.isHalfPaid(movement{kind: "charge", id: wanted.id}) { // its reason asks to undo by hand what there is
+	if wanted.kind == "refund" && !parked.IsRestored(record.Reason) && o.isHalfPaid(movement{kind: "charge", id: wanted.id}) { // its reason asks to undo by hand what there is
 		o.undoByHand("charge", o.ledger.intent(wanted.id))
 		o.choose(choices, func(premise repair.Premise) bool { return premise == repair.IfBookedByHand })
 		return
