@@ -121,7 +121,9 @@ func gapBetween(last horizon.Mark, now horizon.Standing, stream *jetstream.Strea
 	if only && stream.Config.Retention == jetstream.LimitsPolicy {
 		expected += now.Mark.Last - last.Last
 	}
-	return horizon.Gap{Count: max(expected-*now.Unread, 0)}
+	// The stream and the durable are read at two moments, so a message that arrives between them may seem to be missing.
+	missing := number(stream.State.LastSeq) + 1 - min(first, from) - number(stream.State.Msgs)
+	return horizon.Gap{Count: max(min(expected-*now.Unread, missing), 0)}
 }
 
 // filledFrom returns the share of the stream's limits that its messages from a sequence on take.
