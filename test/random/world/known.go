@@ -95,6 +95,16 @@ var knownFailures = []knownFailure{
 		what:  "a rewind to the time of the backup skips the backlog that a consumer had then",
 		texts: []string{"a restore skips"},
 		story: "pause billing; send o1; sleep 40m; backup shop; restore shop",
+	}, {
+		what:  "the drop of a letter with a reused key keeps a rebuild from publishing for the first message of that key",
+		texts: []string{"the event of a handled message"},
+		needs: "reuse rebuild attend|drop",
+		story: "send o1 flaky; deploy depot; send o3 broken; reuse o3; rebuild billing; attend all; replace billing",
+	}, {
+		what:  "a killed relay's last message is published again after an outage that outlasts its receiver's retention",
+		texts: []string{"a line of noting is booked twice"},
+		needs: "kill request 240h|960h",
+		story: "rekey billing; kill shop 14 before; request r1; deploy depot; kill shop; sleep 960h; checkout c1",
 	},
 }
 
