@@ -308,6 +308,7 @@ func (c *core) settingsOf(name string, recovery *consumer.Recovery) (*Settings, 
 // scope is what a context knows of the service and the handler that it belongs to.
 type scope struct {
 	of      *core
+	by      *wired           // nil outside a consumer
 	message *message.Message // nil outside a handler, and for a whole batch
 	batch   *batch           // nil outside a handler of HandleAll
 	index   int              // of message in batch

@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/internal/restore/backup"
 	"github.com/oncebox/oncebox/internal/restore/whole"
 )
 
@@ -19,6 +20,9 @@ func (r *run) noticeRestore(ctx context.Context) {
 	var sign string
 	if err == nil {
 		sign, err = whole.Notice(ctx, r.db.roles, now, func(since time.Time) string { return r.readAhead(ctx, since) })
+	}
+	if sign != "" && err == nil {
+		err = backup.Suspect(ctx, r.db.roles)
 	}
 	if sign != "" {
 		r.config.Logger.ErrorContext(ctx, "the database seems to have gone back, and no restore was begun: payments may be made again", "sign", sign,

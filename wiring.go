@@ -78,7 +78,7 @@ func (c *core) takeApart() (parts rehearsal.Service, err error) {
 	for _, one := range c.sagaFacts {
 		parts.Sagas = append(parts.Sagas, rehearsal.Saga{Name: one.name, Awaits: one.awaits})
 	}
-	parts.Store, parts.NewRunner, parts.Within = c.db.store, c.runnerOn, scope{of: c}.in
+	parts.Store, parts.NewRunner, parts.Within, parts.KeyOf = c.db.store, c.runnerOn, scope{of: c}.in, c.types.KeyOf
 	return parts, nil
 }
 
@@ -140,6 +140,7 @@ func (c *core) wireOne(sub *subscriber) (*wired, error) {
 		Broker: nameOf(c.config.Broker), Topic: sub.topic, Group: settings.Group, Leased: sub.recovery != nil, Keys: settings.Types,
 		Ignore: slices.Compact(slices.Sorted(slices.Values(settings.Ignore))), Types: make(map[string]contract.Type),
 	})}
+	w.scope.by = w
 	wrong = errors.Join(wrong, c.wireReading(w))
 	settings.OuterCodePassesThrough = true // the router is the service's own, and has nothing before the consumer
 	outlast(&settings.Config)
@@ -257,7 +258,7 @@ func (s *Settings) forTypes() *msgtype.Settings {
 func (s *Settings) forContract(terms contract.Terms) *deployment.Consumer {
 	return &deployment.Consumer{
 		Name: s.Name, Logger: s.Logger, Terms: terms, Reading: contract.Reading(s.Reading), KeysMayChange: s.KeysMayChange, Observes: s.Mode == dedup.Observe,
-		Beside: s.Beside, Outset: s.outset(), Gate: feedback.NewGate(),
+		Beside: s.Beside, SharesGroup: s.sameGroup, Outset: s.outset(), Gate: feedback.NewGate(),
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 )
 
 // Resolver is the role of a store that lets operators and reconcilers resolve unknown outcomes. Every change is
@@ -58,7 +59,7 @@ const (
 	ResolveReopened Verb = "reopen"
 	// ResolveRepeated: the outcome is still unknown. The next delivery may run with the same provider keys, and its
 	// attempts are reset. Provider windows still count from the first calls, so a late run makes no call. It is
-	// refused if [RecordState.Repeatable] fails.
+	// refused if [RecordState.Repeatable] fails, unless a restore has lost the calls: their windows then count from the backup.
 	ResolveRepeated Verb = "repeat"
 )
 
@@ -131,7 +132,7 @@ func CheckRepeat(ctx context.Context, records RecordLister, asked Resolution) er
 	if errors.Is(err, ErrNoClaim) || err == nil && found.Record.LockVersion != asked.Seen {
 		return dedup.ErrLeaseLost
 	}
-	if err == nil {
+	if err == nil && !(parked.IsRestored(found.Reason) && len(found.Calls) == 0) {
 		_, err = found.Repeatable()
 	}
 	return err

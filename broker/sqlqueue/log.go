@@ -45,14 +45,49 @@ func (c *connection) Position(ctx context.Context, group, topic string, from tim
 	if !from.IsZero() {
 		since = &from
 	}
+	return c.positionAt(ctx, found.table, since)
+}
+
+func (c *connection) positionAt(ctx context.Context, table string, since *time.Time) (at horizon.Position, err error) {
 	var offset int64
-	switch err := c.config.Pool.QueryRow(ctx, strings.ReplaceAll(lastSkipped, "{messages}", found.table), since).Scan(&at.Within, &offset); {
+	switch err := c.config.Pool.QueryRow(ctx, strings.ReplaceAll(lastSkipped, "{messages}", table), since).Scan(&at.Within, &offset); {
 	case err == nil:
 		at.Offsets = map[int32]int64{0: offset}
 	case !errors.Is(err, pgx.ErrNoRows):
 		return at, fmt.Errorf("find the position: %w", err)
 	}
 	return at, nil
+}
+
+// moveBack sets the position of the group $1, if that is earlier.
+const moveBack = `
+UPDATE {offsets} SET last_processed_transaction_id = $2::text::xid8, offset_acked = $3
+WHERE consumer_group = $1 AND (last_processed_transaction_id, offset_acked) > ($2::text::xid8, $3)`
+
+// Rewind goes by the time. It does nothing in the service's own database, where the positions were restored too; see [horizon.Log].
+func (c *connection) Rewind(ctx context.Context, group, topic string, to horizon.Position) (begins horizon.Position, err error) {
+	found, err := c.shapeOf(ctx, topic)
+	switch {
+	case errors.Is(err, errMissing):
+		return begins, nil
+	case err != nil:
+		return begins, err
+	case !found.stream && c.isOwn:
+		return begins, nil
+	case !found.stream:
+		return begins, horizon.ErrNoLog
+	case to.Time.IsZero() && to.Within != "": // where it was to begin
+		begins = to
+	case !to.Time.IsZero():
+		if begins, err = c.positionAt(ctx, found.table, &to.Time); err != nil {
+			return begins, err
+		}
+	}
+	offsets, err := c.offsetsOf(ctx, found.table, topic)
+	if err == nil && offsets != "" && !c.isOwn {
+		_, err = c.config.Pool.Exec(ctx, strings.ReplaceAll(moveBack, "{offsets}", offsets), group, cmp.Or(begins.Within, "0"), begins.Offsets[0])
+	}
+	return begins, err
 }
 
 // findBeside returns the quoted name of the table $2 in the schema of $1, or "".

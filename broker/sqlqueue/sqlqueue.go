@@ -53,7 +53,7 @@ func (b Broker) Connect(ctx context.Context, service broker.Service) (broker.Con
 	}
 	config.Logger = cmp.Or(config.Logger, watermill.NewSlogLogger(service.Logger))
 	config.PollInterval = cmp.Or(config.PollInterval, pollInterval)
-	c := &connection{config: config, logger: service.Logger, waker: newWaker(ctx, config.Pool)}
+	c := &connection{config: config, isOwn: config.Pool == service.Pool, logger: service.Logger, waker: newWaker(ctx, config.Pool)}
 	if b.Create {
 		c.creator.Create = c.create
 	}
@@ -61,6 +61,7 @@ func (b Broker) Connect(ctx context.Context, service broker.Service) (broker.Con
 }
 
 type connection struct {
+	isOwn bool // its database is the service's
 	topics.Readers
 	config  sqlqueue.Config
 	logger  *slog.Logger

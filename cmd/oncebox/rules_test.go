@@ -21,6 +21,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/console"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/money/reconciled"
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
@@ -104,6 +105,14 @@ func (b *bed) causesInConsumers() []cause {
 	lane := brokenshop.Lane{Consumer: "mails", Key: "failing"}
 	return []cause{
 		{triage.UnknownOutcomes, func() { b.settle(b.own("2", time.Hour), dedup.ClassIndeterminate) }, nil},
+		{triage.PaidUnbooked, func() {
+			unknown, err := b.ListRecords(b.t.Context(), store.RecordQuery{Which: store.ChooseUnresolved}, 1)
+			require.NoError(b.t, err)
+			require.NoError(b.t, reconciled.Change(b.t.Context(), roles.Of(b.Store), store.TrailEntry{}, func(f *reconciled.Findings) error {
+				f.Paid = map[string]int64{unknown[0].ClaimID.String(): unknown[0].Record.LockVersion}
+				return nil
+			}))
+		}, nil},
 		{triage.DeadLetters, func() { b.bury("1") }, nil},
 		{triage.LateEffects, func() {
 			reason := letter.Step{Saga: "checkout", Name: "charge", Instance: dedup.ClaimID{1}}.Into(letter.ErrAfterUndoing.Error())

@@ -48,6 +48,7 @@ type effects struct {
 	charges int      // calls with an effect
 	keys    int      // distinct keys across all calls
 	ids     []string // see chosenIDs; only firstDelivery compares them
+	made    []string // see publishedKeys; likewise
 	refused []string // the reasons of a command's refusals
 	batches bool     // its handler takes them
 	later   *later   // nil if that can't be told from what other cases have left
@@ -127,6 +128,16 @@ func (h *Harness) chosenIDs() (ids []string) {
 		}
 	}
 	return ids
+}
+
+// publishedKeys returns those of the typed messages that the handler has published.
+func (h *Harness) publishedKeys() (keys []string) {
+	if h.keyOf != nil {
+		for _, one := range h.Sent() {
+			keys = append(keys, h.keyOf(one))
+		}
+	}
+	return keys
 }
 
 // String formats the effects for a failure message.

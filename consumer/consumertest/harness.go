@@ -49,7 +49,8 @@ type Harness struct {
 	past     []Delivery
 
 	ofService bool
-	sagas     []string // the names of the service's
+	keyOf     func(store.Message) string // nil outside a service
+	sagas     []string                   // the names of the service's
 }
 
 // New returns a harness for handler and the consumer that config describes. Unlike in the service, the consumer has

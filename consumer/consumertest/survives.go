@@ -40,7 +40,7 @@ func compareWith(t *testing.T, open func(t *testing.T) Case) (once effects, situ
 	c := opened(t, open)
 	c.check(t)
 	once = c.handledOnce(t)
-	once.ids, once.batches = c.Harness.chosenIDs(), c.Harness.takesBatches()
+	once.ids, once.made, once.batches = c.Harness.chosenIDs(), c.Harness.publishedKeys(), c.Harness.takesBatches()
 	if c.Harness.recovery != nil {
 		return once, leased
 	}
@@ -131,6 +131,10 @@ func (s *trial) firstDelivery() {
 	if now := s.effects(); !now.equal(s.once) {
 		s.fails(now, s.once, "One message has other effects on another database, so that no situation can be compared with it. Leave out of "+
 			"Case.Effects what differs from run to run, such as times and generated ids.")
+	}
+	if !slices.Equal(s.Harness.publishedKeys(), s.once.made) { // tests of earlier releases have passed with it
+		s.Log("The handler gives its events other keys on each run. After a restore it runs again, and its events then take effect twice. " +
+			"Make such keys with oncebox.StableID.")
 	}
 	if !slices.Equal(s.Harness.chosenIDs(), s.once.ids) {
 		report := s.Log // tests of earlier releases have passed with it

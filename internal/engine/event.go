@@ -112,10 +112,24 @@ func (c *Core) enter(ctx context.Context, d *delivery, next part) context.Contex
 	if next == running && d.origin != nil {
 		d.origin.Runs(d.since, c.config.HandlerTimeout)
 	}
+	if next == running && d.isCall() {
+		ctx = context.WithValue(ctx, callKey{}, d)
+	}
 	if d.span != nil && spanOf[next] != "" {
 		ctx, d.partSpan = c.config.Tracer.Start(trace.ContextWithSpan(ctx, d.span), spanOf[next])
 	}
 	return ctx
+}
+
+// callKey is in the context since the released handlers of endpoints and jobs have no other room.
+type callKey struct{}
+
+// CallIn returns the claim of the request or the call whose handler has got ctx, or zero.
+func CallIn(ctx context.Context) dedup.ClaimID {
+	if d, is := ctx.Value(callKey{}).(*delivery); is {
+		return d.claim.ID
+	}
+	return dedup.ClaimID{}
 }
 
 // errPanicked ends a part that has not returned.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -227,6 +228,10 @@ func (l *Leased) run(ctx context.Context, e *leasedDelivery, o *owned, fresh boo
 		return l.settleFailure(ctx, e, o, dedup.NoEffect(err), evidenceOf(ctx, fresh))
 	}
 	keyed, err := l.withLastingKey(ctx, e)
+	var lost lostCalls
+	if err == nil {
+		lost, err = l.lostCallsOf(ctx, e, o)
+	}
 	if err != nil {
 		return l.settleFailure(ctx, e, o, dedup.NoEffect(err), evidenceOf(ctx, fresh))
 	}
@@ -235,13 +240,13 @@ func (l *Leased) run(ctx context.Context, e *leasedDelivery, o *owned, fresh boo
 	handlerCtx, writes := l.openSettlement(handlerCtx)
 	writes.calls, writes.lease, writes.fresh = l.store, &o.lease, fresh
 	handlerCtx = provider.WithIntent(handlerCtx, provider.Intent{
-		Consumer: l.config.Name, Key: e.key, Generation: o.lease.Generation, Fresh: fresh, Ledger: calls{l, l.store, o.lease},
+		Consumer: l.config.Name, Key: e.key, Generation: o.lease.Generation, Fresh: fresh, Ledger: calls{l, l.store, o.lease, lost},
 		Namespace: o.lease.Namespace,
 	})
 	l.whileBeating(handlerCtx, o, cancel, func() { err = l.work(handlerCtx, e) })
 	write := writes.close()
 	if e.isCall() { // blame does this for a message
-		err = unavailable.Mark(err)
+		err = withFinalCause(handlerCtx, unavailable.Mark(err))
 	}
 	failpoint.Hit(failpoint.BeforeSettle)
 	if err != nil {
@@ -249,6 +254,16 @@ func (l *Leased) run(ctx context.Context, e *leasedDelivery, o *owned, fresh boo
 	}
 	e.endCall(true)
 	return l.settleSuccess(ctx, e, o, "", write)
+}
+
+// withFinalCause adds to an error that no retry of the run's last call can succeed. An HTTP handler passes on only a status.
+func withFinalCause(ctx context.Context, err error) error {
+	for _, final := range []error{provider.ErrWindowOver, provider.ErrFinalError} {
+		if !errors.Is(err, final) && errors.Is(provider.Mark(ctx, err), final) {
+			return fmt.Errorf("%w: %w", final, err)
+		}
+	}
+	return err
 }
 
 // work runs the handler, whose answer it leaves in the delivery.

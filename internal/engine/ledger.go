@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/contract"
@@ -20,11 +21,52 @@ type calls struct {
 	of    *Leased
 	store store.ProviderCalls
 	lease store.RecordLease
+	lost  lostCalls
+}
+
+// lostCalls is what a run knows of calls that a restore has lost. It is zero for an intent that is younger.
+type lostCalls struct {
+	mayExist bool
+	// repeated means that they are known to exist, and since is then before the first of them. It is zero if that time is unknown.
+	repeated bool
+	since    time.Time
+}
+
+// afterLost returns a call whose window counts from that of the lost one. It first stores the lost one as a try without an answer.
+func (c calls) afterLost(ctx context.Context, call provider.Call) (provider.Call, error) {
+	if !c.lost.mayExist {
+		return call, nil
+	}
+	all, err := c.store.Calls(ctx, c.lease.ClaimID)
+	if err != nil {
+		return call, err
+	}
+	for _, one := range callsOf(all, c.lease.Generation) {
+		isSame := one.Provider == call.Provider && one.Step == call.Step && one.Operation == call.Operation
+		if isSame && one.Fate() != provider.Rejected && one.Window != nil && one.SuccessWindow != nil {
+			call.Window, call.SuccessWindow = min(call.Window, *one.Window), min(call.SuccessWindow, *one.SuccessWindow)
+			return call, nil
+		}
+	}
+	if !c.lost.repeated {
+		return call, nil
+	}
+	now, err := c.of.roles.Clock.Now(ctx)
+	if err != nil {
+		return call, err
+	}
+	age := now.Sub(c.lost.since)
+	call.Window, call.SuccessWindow = max(call.Window-age, 0), max(call.SuccessWindow-age, 0)
+	_, err = c.store.OpenCall(ctx, c.lease, call)
+	return call, err
 }
 
 // Open records a call before it is made; see [provider.Ledger].
 func (c calls) Open(ctx context.Context, call provider.Call) (key string, err error) {
 	if err := c.checkProvider(ctx, call); err != nil {
+		return "", err
+	}
+	if call, err = c.afterLost(ctx, call); err != nil {
 		return "", err
 	}
 	key, err = c.store.OpenCall(ctx, c.lease, call)

@@ -152,6 +152,11 @@ func (l *Leased) howToTakeOver(ctx context.Context, e *leasedDelivery, held *sto
 		e.verdict, e.repeats = dedup.Recover, false // follow parks it
 		return l.store.Reclaim, nil
 	}
+	return l.takingAnew(e), nil
+}
+
+// takingAnew ends the generation of a released record without effect, and opens the next.
+func (l *Leased) takingAnew(e *leasedDelivery) taking {
 	return func(ctx context.Context, claim store.RecordClaim, seen int64) (store.RecordLease, error) {
 		if err := l.handOver(ctx, e, claim, seen); err != nil {
 			return store.RecordLease{}, err
@@ -164,7 +169,7 @@ func (l *Leased) howToTakeOver(ctx context.Context, e *leasedDelivery, held *sto
 			return store.RecordLease{}, dedup.ErrLeaseLost
 		}
 		return l.store.Renew(ctx, claim, ended.Record.LockVersion)
-	}, nil
+	}
 }
 
 // handOver ends the generation of a released record.

@@ -159,6 +159,24 @@ func (l *Leased) mayHaveRun(ctx context.Context, e *leasedDelivery, o *owned) (b
 	return true, nil
 }
 
+// lostCallsOf asks the store only for a record that an operator has repeated.
+func (l *Leased) lostCallsOf(ctx context.Context, e *leasedDelivery, o *owned) (lost lostCalls, err error) {
+	if !e.repeats {
+		return lost, nil
+	}
+	state, err := l.restores.Read(ctx, l.roles)
+	if err != nil || state.Until.IsZero() {
+		return lost, err
+	}
+	made, err := l.store.Calls(ctx, o.lease.ClaimID)
+	caused := l.causedAt(ctx, e.delivery, state)
+	lost.repeated = !mayHaveEffect(made, o.lease.Generation) && (len(made) == 0 || state.Doubts(caused))
+	if lost.mayExist, lost.since = lost.repeated || state.Doubts(caused), state.From; caused.Before(lost.since) { // in case the backup is older than it shows
+		lost.since = caused
+	}
+	return lost, err
+}
+
 // outlives reports whether an intent is known to be older than a retention.
 func (e *leasedDelivery) outlives(ctx context.Context, retention time.Duration) bool {
 	known := []time.Time{e.stamp, e.key.At, restore.Origin(ctx)}

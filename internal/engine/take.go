@@ -4,9 +4,11 @@ import (
 	"context"
 	"crypto/subtle"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
@@ -176,6 +178,8 @@ func (l *Leased) howToTake(ctx context.Context, e *leasedDelivery, held *store.H
 		return l.store.Renew, nil
 	case e.verdict == dedup.Retry && e.heldByOther && !l.identity.Shadow:
 		return l.howToTakeOver(ctx, e, held)
+	case e.verdict == dedup.Retry && !e.forestalls && strings.Contains(held.Reason, provider.ErrFinalError.Error()):
+		return l.howToTakeReleased(ctx, e, held)
 	case e.verdict == dedup.Retry:
 		return l.store.Reclaim, nil
 	case l.identity.Shadow, e.forestalls:
@@ -202,4 +206,14 @@ func (l *Leased) howToTake(ctx context.Context, e *leasedDelivery, held *store.H
 func (l *Leased) mayHaveCalled(ctx context.Context, e *leasedDelivery, held *store.HeldRecord) (bool, error) {
 	made, err := l.store.Calls(ctx, e.claim.ID)
 	return mayHaveEffect(made, held.Record.Generation), err
+}
+
+// howToTakeReleased is for a record that an operator has released after an error that its provider repeats. Only a new key gets another
+// answer, and that takes a new generation. But then a call that has succeeded would be made again.
+func (l *Leased) howToTakeReleased(ctx context.Context, e *leasedDelivery, held *store.HeldRecord) (taking, error) {
+	made, err := l.store.Calls(ctx, e.claim.ID)
+	if mayHaveEffect(made, held.Record.Generation) || len(callsOf(made, held.Record.Generation)) == 0 {
+		return l.store.Reclaim, err
+	}
+	return l.takingAnew(e), err
 }

@@ -31,6 +31,10 @@ type Log interface {
 	// Lost says what shows that a topic no longer has all its messages, or returns "". It is known to have had one at the time had,
 	// unless that is zero.
 	Lost(ctx context.Context, topic string, had time.Time) (string, error)
+
+	// Rewind moves a group back to a position, and never forward. It takes the offsets if they are within this topic, and otherwise the
+	// time. The result is where to begin if the broker does not know the group. Errors include [ErrNoLog] and [ErrInUse].
+	Rewind(ctx context.Context, group, topic string, to Position) (Position, error)
 }
 
 // Remade is the result of [Log].Lost for a topic that is younger than its first message.
@@ -40,6 +44,7 @@ const Remade = "it was made again"
 var (
 	ErrNoLog       = errors.New("the topic is a queue, which does not keep what was read")
 	ErrHasPosition = errors.New("the group has a position in the topic already")
+	ErrInUse       = errors.New("the group has members")
 )
 
 // Position is where a new group begins. The zero value is the start of the topic.

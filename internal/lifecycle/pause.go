@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
@@ -74,6 +75,11 @@ func Pause(ctx context.Context, st *roles.Store, order Order) (changed bool, err
 	own, err := ContractOf(ctx, in, order.Consumer)
 	if err == nil {
 		err = MayPause(own, order.Now)
+	}
+	if errors.Is(err, ErrNotInService) && own.Last() == nil { // it may have been added after the backup
+		if restore, _ := whole.Load(ctx, st); restore.Open {
+			err = nil
+		}
 	}
 	if err != nil {
 		return false, err

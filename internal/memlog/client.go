@@ -116,6 +116,23 @@ func (c *Client) Position(_ context.Context, group, name string, from time.Time)
 	return at, err
 }
 
+// Rewind implements [horizon.Log].
+func (c *Client) Rewind(_ context.Context, group, name string, to horizon.Position) (begins horizon.Position, err error) {
+	err = c.request(name, func(t *topic) error {
+		offset := t.offsetAt(to.Time)
+		if marked, has := to.Offsets[0]; has {
+			offset = int(marked)
+		}
+		offset = max(offset, t.deleted)
+		begins.Offsets = map[int32]int64{0: int64(offset)}
+		if g := t.groups[group]; g != nil && offset < g.next {
+			t.groups[group] = newGroup(slices.Min(append(slices.Collect(maps.Keys(g.unacked)), offset)), g.ordered)
+		}
+		return nil
+	})
+	return begins, err
+}
+
 // Lost implements [horizon.Log]. A topic is never made again.
 func (c *Client) Lost(_ context.Context, name string, _ time.Time) (sign string, err error) {
 	err = c.request(name, func(t *topic) error {

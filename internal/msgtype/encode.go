@@ -56,6 +56,19 @@ func (all *Registry) Encode(value any) (*message.Message, error) {
 	return msg, nil
 }
 
+// KeyOf returns the key of a message that Encode has made, or "" if its type has none.
+func (all *Registry) KeyOf(published outbox.Message) (key string) {
+	for _, one := range all.known.Range {
+		if k, _ := one.(*Type); k.key != nil && k.name == published.Headers[NameMetadata] {
+			if value, err := k.decodeOwn(published.Payload); err == nil {
+				key, _ = k.inTenant(k.key)(value) // Encode has refused a message without it
+				return key
+			}
+		}
+	}
+	return ""
+}
+
 // MayLackTenant reports whether an ordering key has no tenant, although some type has one.
 func (all *Registry) MayLackTenant(orderingKey string) bool {
 	if withTenant.MatchString(orderingKey) {

@@ -34,23 +34,33 @@ const null = "null"
 // DecodeResult returns the result in a payload, which may be empty only if [NeedsPayload] is false.
 func DecodeResult[R any](all *Registry, payload []byte) (result R, err error) {
 	k := all.Of(reflect.TypeFor[R]())
-	var value reflect.Value
 	switch {
 	case len(payload) == 0 && NeedsPayload[R]():
 		err = errors.New("it is missing")
 	case len(payload) == 0, string(payload) == null:
 		return result, nil
-	case k.ownDecode != nil:
-		value, err = k.ownDecode(payload)
-	case k.generated:
-		value, err = k.decodeProtobuf(payload)
 	default:
-		value, _, err = k.decodeJSON(payload)
+		var value reflect.Value
+		if value, err = k.decodeOwn(payload); err == nil {
+			result = As[R](value)
+		}
 	}
 	if err != nil {
 		return result, fmt.Errorf("result: %w", err)
 	}
-	return As[R](value), nil
+	return result, nil
+}
+
+// decodeOwn reads a payload that the type has encoded.
+func (k *Type) decodeOwn(payload []byte) (reflect.Value, error) {
+	switch {
+	case k.ownDecode != nil:
+		return k.ownDecode(payload)
+	case k.generated:
+		return k.decodeProtobuf(payload)
+	}
+	value, _, err := k.decodeJSON(payload)
+	return value, err
 }
 
 // Names returns all that a message may call a type, its own name first.

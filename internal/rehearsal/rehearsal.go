@@ -8,6 +8,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/sagas/handle"
 	"github.com/oncebox/oncebox/saga"
+	"github.com/oncebox/oncebox/store"
 )
 
 // Service is what a service that does not run has wired.
@@ -20,6 +21,8 @@ type Service struct {
 	NewRunner func(st saga.Store, holds func(context.Context, handle.Wait) (held, known bool)) (*saga.Runner, error)
 	// Within returns the context in which the service runs its parts.
 	Within func(context.Context) context.Context
+	// KeyOf returns the key of a typed message that the service has published, or "".
+	KeyOf func(store.Message) string
 }
 
 // Consumer is one of a service, with the handler that it protects.

@@ -32,6 +32,8 @@ func ForNeed(need triage.Need) NeedAdvice {
 	return map[triage.Kind]NeedAdvice{
 		triage.UnknownOutcomes: {records(store.ChooseUnresolved), nil,
 			"A customer may have been charged. Providers remember a call only for a while."},
+		triage.PaidUnbooked: {records(store.ChooseUnresolved), nil,
+			"The provider's export shows these payments. Make their handler's writes by hand, and then complete each record."},
 		triage.LateEffects: {ListLetters{triage.Selection{Consumer: name, Prospect: store.Undone}}, nil,
 			"A payment or a reservation may stand, or be missing, against what its saga has done. Put that right by hand."},
 		triage.LostMessages: {DryRun{AcknowledgeLoss{Consumer: name}}, []Advice{{IfMadeUp, AcknowledgeLoss{Consumer: name}}},

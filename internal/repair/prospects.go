@@ -147,6 +147,8 @@ func WordsFor(one store.Forecast) Words {
 	switch {
 	case waitsForBooking(one):
 		return Words{"will stay: went through, not booked", "The payment or other call has succeeded, and its writes have failed. Fix the cause, then book it within the provider's window."}
+	case one.Prospect == store.AlreadyDone && one.Letter.Class == dedup.ClassIndeterminate:
+		return Words{WordsOf(store.AlreadyDone).Short, "If an operator or `reconcile --apply` has completed it, it is paid and not booked until somebody makes its handler's writes. Then it can be dropped."}
 	case one.Prospect == store.OutcomeUnknown && parked.IsSuperseded(one.Letter.Reason):
 		return Words{"will stay: a later version was applied", "It may have taken effect, and can't run again. Check with the provider, then complete or fail the record."}
 	case one.Prospect == store.TooOld && one.Letter.Class == dedup.ClassKeyReused:

@@ -25,6 +25,8 @@ type Reconcile struct {
 	Until time.Time
 	// Saved is when the export was saved. Without Until, that bounds the end of its data.
 	Saved time.Time
+	// Finish completes no record. It lets the handlers of the proven ones run again, or else marks those as paid and not booked.
+	Finish bool
 	// IgnoreAmounts compares calls as if none had stated an amount.
 	IgnoreAmounts bool
 
@@ -41,7 +43,8 @@ type Reconcile struct {
 
 // Arguments implements [Action]. The files of --export and --explained are left to the operator.
 func (a Reconcile) Arguments() []string {
-	return commandLine{"reconcile", "--provider", a.Provider, "--apply"}.duration("--since", a.Since).instant("--until", a.Until).
+	return commandLine{"reconcile", "--provider", a.Provider}.on("--apply", !a.Finish).on("--finish", a.Finish).
+		duration("--since", a.Since).instant("--until", a.Until).
 		on("--ignore-amounts", a.IgnoreAmounts).text("--release", strings.Join(a.Release, ","))
 }
 
@@ -70,6 +73,6 @@ func (a Reconcile) run(ctx context.Context, st *roles.Store, dry bool) (compare.
 		Export: a.Export, Provider: a.Provider, IgnoreAmounts: a.IgnoreAmounts,
 		Since: now.Add(-cmp.Or(a.Since, DefaultReconcileSince)), Until: cmp.Or(a.Until, a.Saved, now), Sure: !a.Until.IsZero(),
 	}, compare.Order{
-		Who: a.Who, Why: a.Why, Dry: dry, HasSince: a.Since > 0, Release: a.Release, Explained: a.Explained, Explain: a.Explain, Progress: a.Progress,
+		Who: a.Who, Why: a.Why, Dry: dry, Finish: a.Finish, HasSince: a.Since > 0, Release: a.Release, Explained: a.Explained, Explain: a.Explain, Progress: a.Progress,
 	})
 }

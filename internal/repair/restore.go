@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/restore/backup"
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -16,10 +17,16 @@ import (
 
 // BeginRestore declares that the database was restored from a backup. Outside effects with an earlier cause then wait for an operator.
 // Do it before the services start. It can't be undone.
-type BeginRestore struct{ Order }
+type BeginRestore struct {
+	Order
+	// Backup is when that was taken. It is needed only if services have run on the restored store without noticing.
+	Backup time.Time
+}
 
 // Arguments implements [Action].
-func (BeginRestore) Arguments() []string { return []string{"restore", "begin"} }
+func (a BeginRestore) Arguments() []string {
+	return commandLine{"restore", "begin"}.instant("--backup", a.Backup)
+}
 
 // RestoreBegun is the result of [BeginRestore].
 type RestoreBegun struct {
@@ -27,12 +34,14 @@ type RestoreBegun struct {
 	Leased []string
 	// OutboxReset means that the outbox has come from another cluster, and was reset.
 	OutboxReset bool
+	// Backup is where the services go back to.
+	Backup backup.Backup
 	// Next is due once the services have replayed the messages.
 	Next EndRestore
 }
 
 // Plan changes nothing, and does not look at the outbox.
-func (BeginRestore) Plan(ctx context.Context, st *roles.Store) (begun RestoreBegun, err error) {
+func (a BeginRestore) Plan(ctx context.Context, st *roles.Store) (begun RestoreBegun, err error) {
 	if err := cmp.Or(needRole(st.Clock), needRole(st.Contracts), needRole(st.Repairs), needRole(st.Watched)); err != nil {
 		return begun, err
 	}
@@ -40,6 +49,10 @@ func (BeginRestore) Plan(ctx context.Context, st *roles.Store) (begun RestoreBeg
 	if err != nil {
 		return begun, err
 	}
+	if begun.Backup, err = backup.Look(ctx, st); err != nil {
+		return begun, err
+	}
+	begun.Backup.Before(a.Backup)
 	overview, err := st.Watched.Overview(ctx)
 	for _, one := range overview.Consumers {
 		if leased[one.Name] && !one.Shadow {
@@ -62,7 +75,11 @@ func (a BeginRestore) Do(ctx context.Context, st *roles.Store) (RestoreBegun, er
 	if err != nil {
 		return begun, err
 	}
-	if err := whole.Declare(ctx, st.Contracts, now, true); err != nil {
+	begun.Backup.For = now
+	if err := backup.Save(ctx, st.Contracts, begun.Backup); err != nil {
+		return begun, err
+	}
+	if err := whole.Begin(ctx, st.Contracts, begun.Backup.At, now); err != nil {
 		return begun, err
 	}
 	for _, name := range begun.Leased { // for the audit trail, and for processes of earlier releases
@@ -108,6 +125,10 @@ type RestoreEnded struct {
 	// Delayed counts the delayed messages that the restore has held.
 	Delayed int64
 	Replays []Replay
+	// SinceBackup is how far back an export must reach, or zero if that is unknown.
+	SinceBackup time.Duration
+	// Left is what is still to be done before the end.
+	Left triage.RestoreLeft
 }
 
 // Replay says how far a consumer has come.
@@ -147,8 +168,11 @@ func (EndRestore) Plan(ctx context.Context, st *roles.Store) (RestoreEnded, erro
 	if facts.Reports, err = triage.ReportsOf(ctx, st, "", store.ReportsCurrent); err != nil {
 		return ended, err
 	}
+	if !restore.From.IsZero() {
+		ended.SinceBackup = facts.Whole.Now.Sub(restore.From).Truncate(time.Hour) + 2*time.Hour
+	}
 	err = facts.FindStandings(ctx, st)
-	ended.Replays = replaysIn(facts)
+	ended.Replays, ended.Left = replaysIn(facts), facts.RestoreLeft()
 	return ended, err
 }
 
@@ -188,6 +212,9 @@ func (a EndRestore) Do(ctx context.Context, st *roles.Store) (RestoreEnded, erro
 	}
 	now, err := st.Clock.Now(ctx)
 	if err != nil {
+		return ended, err
+	}
+	if err := backup.Save(ctx, st.Contracts, backup.Backup{}); err != nil {
 		return ended, err
 	}
 	return ended, whole.End(ctx, st.Contracts, now)

@@ -3,6 +3,8 @@ package repair
 import (
 	"cmp"
 	"context"
+	"errors"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -22,6 +24,8 @@ type DecideRestoredSagas struct {
 	Order
 	// TurnBack compensates the instances instead.
 	TurnBack bool
+	// Others calls visit for each other database that may have receivers of their commands. Optional.
+	Others func(ctx context.Context, visit func(*roles.Store) error) error
 }
 
 // Arguments implements [Action].
@@ -75,21 +79,25 @@ func (a DecideRestoredSagas) Plan(ctx context.Context, st *roles.Store) (Restore
 	if restore.Open {
 		return plan, refusedWith(remarkf("answers may still be replayed: run `%v` first", EndRestore{}))
 	}
-	all, err := settledSagas(ctx, st)
+	all, err := a.settledSagas(ctx, st, restore.Until)
 	if err != nil {
 		return plan, err
 	}
 	hasLetter := make(map[letter.Step]bool)
-	err = triage.Selection{}.Each(ctx, st, math.MaxInt, func(one store.Forecast) {
-		if step, ok := letter.StepOf(one.Letter.Reason); ok {
-			hasLetter[letter.Step{Instance: step.Instance, Name: step.Name, Undoing: step.Undoing}] = true
-		}
+	err = a.inEach(ctx, st, func(in *roles.Store) error {
+		return triage.Selection{}.Each(ctx, in, math.MaxInt, func(one store.Forecast) {
+			if step, ok := letter.StepOf(one.Letter.Reason); ok && step.Receiver != letter.AnswersItself && one.Prospect != store.AlreadyDone {
+				hasLetter[letter.Step{Instance: step.Instance}] = true // its lost run may have gone further
+			} else if ok {
+				hasLetter[letter.Step{Instance: step.Instance, Name: step.Name, Undoing: step.Undoing}] = true
+			}
+		})
 	})
 	if err != nil {
 		return plan, err
 	}
 	for _, one := range all {
-		if hasLetter[letter.Step{Instance: one.ID, Name: one.Step, Undoing: one.Undoing}] {
+		if hasLetter[letter.Step{Instance: one.ID}] || hasLetter[letter.Step{Instance: one.ID, Name: one.Step, Undoing: one.Undoing}] {
 			plan.LeftOut++
 			continue
 		}
@@ -99,29 +107,68 @@ func (a DecideRestoredSagas) Plan(ctx context.Context, st *roles.Store) (Restore
 	return plan, nil
 }
 
+func (a DecideRestoredSagas) inEach(ctx context.Context, own *roles.Store, visit func(*roles.Store) error) error {
+	if err := visit(own); err != nil || a.Others == nil {
+		return err
+	}
+	return a.Others(ctx, visit)
+}
+
 // settledSagas is triage.ParkedByRestore without the instances that an answer moves on. It waits for those.
-func settledSagas(ctx context.Context, st *roles.Store) ([]store.Saga, error) {
+func (a DecideRestoredSagas) settledSagas(ctx context.Context, st *roles.Store, restored time.Time) ([]store.Saga, error) {
 	all, err := triage.ParkedByRestore(ctx, st)
-	if err != nil || !slices.ContainsFunc(all, func(one store.Saga) bool { return one.Awaiting }) {
+	if err != nil || len(all) == 0 {
 		return all, err
 	}
 	versions := make(map[dedup.ClaimID]int64)
 	for _, one := range all {
 		versions[one.ID] = one.Version
 	}
+	isAwaiting := slices.ContainsFunc(all, func(one store.Saga) bool { return one.Awaiting })
 	for end := time.Now().Add(releasedWithin); ; deadline.Sleep(ctx, time.Second) {
-		if busy, err := runsReleased(ctx, st); err != nil {
-			return nil, err
-		} else if !busy {
+		err := a.inEach(ctx, st, func(in *roles.Store) error {
+			if busy, err := runsReleased(ctx, in); err != nil {
+				return err
+			} else if busy && isAwaiting {
+				return refusedWith(remarkf("released messages have not run yet, and may be commands of these sagas: see `%v`",
+					ListRecords{Query: store.RecordQuery{Which: store.ChooseProcessing}}))
+			}
+			return checkReceivers(ctx, in, restored)
+		})
+		if err == nil {
 			break
-		} else if time.Now().After(end) {
-			return nil, refusedWith(remarkf("released messages have not run yet, and may be commands of these sagas: see `%v`",
-				ListRecords{Query: store.RecordQuery{Which: store.ChooseProcessing}}))
+		}
+		if _, refused := errors.AsType[*RefusedError](err); !refused || time.Now().After(end) {
+			return nil, err
 		}
 	}
 	deadline.Sleep(ctx, answerWithin)
 	all, err = triage.ParkedByRestore(ctx, st)
 	return slices.DeleteFunc(all, func(one store.Saga) bool { return versions[one.ID] != one.Version }), err
+}
+
+// checkReceivers refuses while a consumer of a store may still have a command or an answer from before a restore of the sagas' store.
+func checkReceivers(ctx context.Context, st *roles.Store, restored time.Time) error {
+	facts, err := triage.Gather(ctx, st, store.ReportsCurrent)
+	if err != nil {
+		return err
+	}
+	since := facts.Whole.Now.Sub(restored)
+	for _, name := range slices.Sorted(maps.Keys(facts.Standings)) {
+		fact := facts.Standings[name]
+		if !fact.Sagas.Commands && !fact.Sagas.Answers {
+			continue
+		}
+		finished, known := fact.HasFinished(restored, restored)
+		hasDeferred := slices.ContainsFunc(facts.Deferrals, func(one store.Deferrals) bool { return one.Consumer == name && one.Messages > 0 && fact.Sagas.Commands })
+		switch {
+		case facts.Restore.Open && fact.Sagas.Commands:
+			return refusedWith(remarkf("the receiver %q is being restored too, and may still replay commands of these sagas: end its restore first", name))
+		case known && !finished, hasDeferred, fact.Sagas.Commands && facts.Outbox.Oldest() > min(since, answerWithin):
+			return refusedWith(remarkf("%q may still have commands or answers of these sagas from before the restore: let it finish them first, see `%v`", name, ListConsumers{}))
+		}
+	}
+	return nil
 }
 
 // runsReleased reports whether the message of an unfinished record waits in the store, as it does after a redrive.

@@ -106,6 +106,11 @@ func (f Fact) IsIdle() bool { return f.Unread != nil && *f.Unread == 0 }
 // HasCaughtUp reports whether the consumer had acked all messages at the time At.
 func (f Fact) HasCaughtUp() bool { return f.IsIdle() && !f.Finished.IsZero() }
 
+// HasReplayed reports whether the consumer is known to have finished all from before a restore.
+func (f Fact) HasReplayed(restored time.Time) bool {
+	return f.At.After(restored) && (f.IsIdle() && !f.Finished.IsZero() || !f.Finished.Before(restored))
+}
+
 // Look is one question to the broker, with its answer.
 type Look struct {
 	horizon.Standing

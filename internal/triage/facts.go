@@ -26,6 +26,8 @@ type Facts struct {
 	SagaLetters map[string][]store.StoredLetter
 	// Interrupted has the jobs with runs that have no known end, none of which may have called a provider.
 	Interrupted map[string]bool
+	// Unbooked are the records that an export has shown as paid, and whose handlers can't run again.
+	Unbooked []store.RecordState
 	// Restore is the last restore of the store.
 	Restore whole.State
 	// Standings say where the consumers of services stand in their topics.
@@ -71,6 +73,7 @@ func Gather(ctx context.Context, st *roles.Store, reports store.ReportSet) (f Fa
 func (f *Facts) Complete(ctx context.Context, st *roles.Store) error {
 	for _, find := range []func(context.Context, *roles.Store) error{
 		f.FindStale, f.FindStreams, f.FindSagaLetters, f.FindInterrupted, f.CountBlocked, f.FindRestore, f.FindCalls, f.FindStandings, f.FindPauses,
+		f.FindUnbooked,
 	} {
 		if err := find(ctx, st); err != nil {
 			return err

@@ -2,6 +2,8 @@ package triage
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
@@ -20,7 +22,50 @@ func (f Facts) ofRestore() (needs []Need) {
 		needs = append(needs, GoneBack.state("database", f.Restore.Noticed, f.Restore.Sign))
 	}
 	if f.Restore.Open {
-		needs = append(needs, OpenRestore.state("database", f.Restore.Until, f.Outbox.Delayed))
+		open := OpenRestore.state("database", f.Restore.Until, f.Outbox.Delayed)
+		open.What += "; " + f.RestoreLeft().String()
+		needs = append(needs, open)
 	}
 	return needs
+}
+
+// RestoreLeft is what stands between an open restore and its end.
+type RestoreLeft struct {
+	// Replaying are the consumers that are not known to have finished all from before the restore, and Untold those whose broker can't tell.
+	Replaying, Untold []string
+	// Holding are the consumers with records whose outcome is unknown.
+	Holding []string
+}
+
+// RestoreLeft needs Whole, Restore and Standings.
+func (f Facts) RestoreLeft() (left RestoreLeft) {
+	for _, name := range slices.Sorted(maps.Keys(f.Standings)) {
+		switch fact := f.Standings[name]; {
+		case fact.At.IsZero(), fact.HasReplayed(f.Restore.Until):
+		case fact.At.Before(f.Restore.Until) && f.Restore.From.Sub(fact.At) > day: // it had ended before the backup
+		case fact.At.After(f.Restore.Until) && fact.Unread != nil && fact.Finished.IsZero() && fact.Mark.Topic == "":
+			left.Untold = append(left.Untold, name)
+		default:
+			left.Replaying = append(left.Replaying, name)
+		}
+	}
+	for _, one := range f.Whole.Consumers {
+		if one.Unresolved > 0 && !one.Shadow {
+			left.Holding = append(left.Holding, one.Name)
+		}
+	}
+	return left
+}
+
+// String names the next step.
+func (l RestoreLeft) String() string {
+	switch {
+	case len(l.Replaying) > 0:
+		return "now start or resume " + quoted(l.Replaying) + ", and wait for the replay"
+	case len(l.Holding) > 0:
+		return "the replay is over, so now reconcile the payments of " + quoted(l.Holding)
+	case len(l.Untold) > 0:
+		return "end it once the senders of " + quoted(l.Untold) + " have sent again, and clients have stopped retrying"
+	}
+	return "the replay is over, so end it once clients have stopped retrying"
 }

@@ -11,6 +11,7 @@ type Kind string
 // The names of the rules.
 const (
 	UnknownOutcomes Kind = "unknown_outcomes"
+	PaidUnbooked    Kind = "paid_unbooked"
 	LateEffects     Kind = "late_effects"
 	LostMessages    Kind = "messages_lost"
 	BacklogDrops    Kind = "backlog_retention"
@@ -80,6 +81,9 @@ const (
 var Rules = []Rule{{
 	Kind: UnknownOutcomes, Noun: "records with an unknown outcome", one: "record with an unknown outcome",
 	Alert: "OnceboxReconciliationsPending", Runbook: "unknown-outcomes",
+}, {
+	Kind: PaidUnbooked, Noun: "records that are paid, not booked", one: "record that is paid, not booked",
+	Alert: generalAlert, Runbook: "paid-not-booked",
 }, {
 	Kind: LateEffects, Noun: "steps that took effect after their undoing", one: "step that took effect after its undoing", Urgent: true,
 	Alert: "OnceboxEffectAfterUndoing", Runbook: "effects-after-undoing",

@@ -3,11 +3,13 @@ package cli
 import (
 	"cmp"
 	"context"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/migrations"
+	"github.com/oncebox/oncebox/shards"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -44,8 +46,9 @@ type backendKey struct{}
 // Session is a command's state while it is connected to a database.
 type Session struct {
 	Page
-	opened Opened
-	roles  *roles.Store
+	opened  Opened
+	roles   *roles.Store
+	command *cobra.Command
 	// Database is its name, when there are several.
 	Database string
 }
@@ -58,6 +61,23 @@ func (s *Session) Schema() string { return s.opened.Schema }
 
 // Name returns the name of the database: that among several, or else the server's.
 func (s *Session) Name() string { return cmp.Or(s.Database, s.opened.Name) }
+
+// Others opens each other database of $ONCEBOX_DATABASES in turn. The error names the one that has failed.
+func (s *Session) Others(ctx context.Context, visit func(*roles.Store) error) error {
+	if s.Database == "" {
+		return nil
+	}
+	all, err := shards.Environment(DatabasesVariable)(ctx)
+	for _, one := range all {
+		if one.Name == s.Database {
+			continue
+		}
+		if err := InSession(On(ctx, s.command, one), func(other *Session, _ store.Base) error { return visit(other.roles) }); err != nil {
+			return fmt.Errorf("database %s: %w", one.Name, err)
+		}
+	}
+	return err
+}
 
 // Reads sets up a command that only reads the database, with the roles R of its store.
 func Reads[R any](command *cobra.Command, run func(ctx context.Context, s *Session, st R, args []string) error) *cobra.Command {
@@ -89,7 +109,7 @@ func SchemaOf(command *cobra.Command) migrations.Options {
 func InSession[R any](command *cobra.Command, use func(s *Session, st R) error) error {
 	open := command.Context().Value(backendKey{}).(Backend)
 	return open(command, func(opened Opened) error {
-		s := &Session{Page: PageOf(command), opened: opened, roles: roles.Of(opened.Store), Database: Chosen(command).Name}
+		s := &Session{Page: PageOf(command), opened: opened, command: command, roles: roles.Of(opened.Store), Database: Chosen(command).Name}
 		st, err := Role[R](s)
 		if err != nil {
 			return err

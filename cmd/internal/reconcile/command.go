@@ -46,15 +46,18 @@ The WHAT column classifies each difference, and the output says what to do about
   lacking     held by a restore, and the export proves that it has not taken effect
   held        held by a restore, and proven neither to be done nor to be lacking
   compensated a saga that a restore has parked has been refunded by its lost run
+  finished    with --finish: has reached the provider, and its handler runs again
+  unbooked    with --finish: paid, not booked, and its handler can't run again
 
-Nothing is changed without --apply, which completes a record with an unknown outcome if the export
-proves all its calls. The handler's database writes are not made. It also releases those that are
-lacking, redrives their messages, and turns back compensated sagas.
+Nothing is changed without --finish or --apply. If the export shows the calls of a record with an
+unknown outcome, --finish runs its handler again within the provider's window. The handler gets the
+first answers, and books the payment. --apply completes the record instead, and you book it by hand.
+Both release the records that are lacking, redrive their messages, and turn back compensated sagas.
 Other differences are not fixed: check them with the provider.
 
 The file of --explained is UTF-8, with one ID of a payment or refund on each line. Commas or spaces
 may separate IDs too. A line that begins with # is a comment. A line with other text, even after an
-ID, is refused. Only --apply creates a missing file.`
+ID, is refused. Only --apply creates a missing file. --finish keeps the IDs in the database.`
 
 // recordStore is what the command needs of a store.
 type recordStore interface {
@@ -67,7 +70,7 @@ type recordStore interface {
 func Command() *cobra.Command {
 	var provider, file, until, explained string
 	var since time.Duration
-	var apply, ignoreAmounts bool
+	var apply, finish, ignoreAmounts bool
 	var columns statement.Columns
 	var release []string
 	command := &cobra.Command{
@@ -81,7 +84,8 @@ func Command() *cobra.Command {
 	columnFlags(command, &columns)
 	flags.BoolVar(&ignoreAmounts, "ignore-amounts", false, "compare no amounts, also for --apply")
 	flags.DurationVar(&since, "since", repair.DefaultReconcileSince, "how far to look back")
-	flags.BoolVar(&apply, "apply", false, "complete records that the export proves")
+	flags.BoolVar(&finish, "finish", false, "run the handlers of the payments that the export proves again, with the same keys, so that they book them")
+	flags.BoolVar(&apply, "apply", false, "complete records that the export proves, for you to book by hand")
 	flags.StringSliceVar(&release, "release", nil, "after a restore: the consumers that have no outside effect but their calls to this provider")
 	flags.StringVar(&explained, "explained", "", "after a restore: a file of the ids that belong to no held record; --apply adds those that it completes")
 	cli.Changes(command, func(ctx context.Context, s *cli.Session, _ recordStore, o cli.Order, _ []string) (err error) {
@@ -91,7 +95,7 @@ func Command() *cobra.Command {
 		if err := checkColumns(columns); err != nil {
 			return err
 		}
-		action := repair.Reconcile{Order: repair.Order{Who: o.Who, Why: o.Why}, Provider: provider, IgnoreAmounts: ignoreAmounts, Release: release}
+		action := repair.Reconcile{Order: repair.Order{Who: o.Who, Why: o.Why}, Provider: provider, Finish: finish, IgnoreAmounts: ignoreAmounts, Release: release}
 		if flags.Changed("since") {
 			action.Since = since
 		}
@@ -104,7 +108,7 @@ func Command() *cobra.Command {
 			return err
 		}
 		if explained != "" {
-			list, err := readExplanations(explained, action.Export, !o.Dry)
+			list, err := readExplanations(explained, action.Export, apply)
 			if err != nil {
 				return fmt.Errorf("--explained: %w", err)
 			}
@@ -123,8 +127,9 @@ func Command() *cobra.Command {
 	dry.DefValue = "true"
 	_ = dry.Value.Set(dry.DefValue) // it is a bool
 	command.MarkFlagsMutuallyExclusive("apply", "dry-run")
+	command.MarkFlagsMutuallyExclusive("apply", "finish")
 	command.PreRunE = func(*cobra.Command, []string) error {
-		if apply {
+		if apply || finish && !dry.Changed {
 			return dry.Value.Set("false")
 		}
 		return nil

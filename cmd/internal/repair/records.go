@@ -258,6 +258,9 @@ func resolveCommand(verb store.Verb, short, long string) *cobra.Command {
 		}
 		view := viewOfRecord(one)
 		said := fmt.Sprintf("record %s: %s", id, view.State)
+		if verb == store.ResolveRepeated {
+			said = fmt.Sprintf("record %s: runs again with the same keys, once its message comes; redrive its dead letter", id)
+		}
 		if o.Dry {
 			said = fmt.Sprintf("record %s is %s; %s would change it", id, view.State, name)
 		}

@@ -27,7 +27,12 @@ func RestoreCommand() *cobra.Command {
 	return restore
 }
 
+// lostSince is said before the services start, so that the operator can still act on it.
+const lostSince = "it lacks all that operators have done since: pauses, dropped letters, erasures, cancelled messages. " +
+	"If a consumer must not replay yet, pause it before you start the services"
+
 func beginRestoreCommand() *cobra.Command {
+	var taken string
 	command := &cobra.Command{
 		Use: "begin", Short: "Declare that the database was restored; run it before the services start", Args: cli.NoArguments,
 		Long: "Declare that the database was restored. Run it before the services start. It cannot be undone.\n\n" +
@@ -35,10 +40,22 @@ func beginRestoreCommand() *cobra.Command {
 			"unless it has a stored result. That covers every consumer, guard, job and saga of the database.\n\n" +
 			"Until `oncebox restore end`, such effects also wait if their cause does not show its age, as with a client's\n" +
 			"retry. Timeouts, earlier retries, delayed messages, jobs and the clean-up are held for that long too.\n\n" +
+			"On Kafka, NATS and Postgres, each service then rewinds its consumers to where they stood at the backup.\n" +
 			"An outbox that has come from another cluster is reset, as by `oncebox outbox reset`.",
 	}
+	command.Flags().StringVar(&taken, "backup", "", "when the backup was taken, as in 2026-01-02T15:04:05Z; only if --dry-run names a later time")
 	return cli.Changes(command, func(ctx context.Context, s *cli.Session, _ restoringStore, o cli.Order, _ []string) error {
-		begun, err := cli.Perform(ctx, s, repair.BeginRestore{Order: orderOf(o)}, o.Dry)
+		at, err := cli.TimeFlag("backup", taken)
+		if err != nil {
+			return err
+		}
+		begun, err := cli.Perform(ctx, s, repair.BeginRestore{Order: orderOf(o), Backup: at}, o.Dry)
+		if err == nil {
+			s.Note("the backup's last sign of life is of %v; %s", cli.Instant(begun.Backup.At), lostSince)
+		}
+		if err == nil && !begun.Backup.Sure {
+			s.Note("nothing shows that this database was restored: if services have run on it since, say with --backup when it lost its writes")
+		}
 		if begun.OutboxReset {
 			s.Note("the outbox has come from another cluster, and is reset")
 		}
@@ -48,7 +65,7 @@ func beginRestoreCommand() *cobra.Command {
 		case o.Dry:
 			return printRestore(s, "a restore would begin")
 		}
-		s.Note("start the services, or restart those that run, and replay the messages; then: %s", s.Here(repair.Line(begun.Next)+` --why "replayed"`))
+		s.Note("start the services, or restart those that run. This then says what is left: %s", s.Here(repair.Line(repair.DryRun{Of: begun.Next})))
 		return printRestore(s, "the restore has begun")
 	})
 }
@@ -95,8 +112,21 @@ func endRestoreCommand() *cobra.Command {
 			view.Consumers, rows = append(view.Consumers, at), append(rows, []any{at.Consumer, at.Reached, at.Seen, cli.OrUnknown(at.Unread)})
 		}
 		if o.Dry {
+			s.Note("%v%s", ended.Left, nextInRestore(s, ended))
 			return s.Print(view, rows, fmt.Sprintf("the restore of %v would end; %s", view.Began, cli.Agreeing(int(view.Delayed), "delayed message is held", "delayed messages are held")))
 		}
 		return s.Print(view, fmt.Sprintf("the restore of %v has ended; `oncebox stuck` lists what waits for your decision", view.Began))
 	})
+}
+
+// nextInRestore returns the command for the next step, after a colon, or "".
+func nextInRestore(s *cli.Session, ended repair.RestoreEnded) string {
+	switch left := ended.Left; {
+	case len(left.Replaying) > 0:
+		return ""
+	case len(left.Holding) > 0:
+		next := repair.Reconcile{Provider: "NAME", Finish: true, Since: ended.SinceBackup, Release: left.Holding}
+		return ": " + s.Here(repair.Line(next)) + ` --export FILE --until TIME --why "restored"`
+	}
+	return ": " + s.Here(repair.Line(repair.EndRestore{})) + ` --why "replayed"`
 }

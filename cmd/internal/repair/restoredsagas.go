@@ -10,7 +10,10 @@ import (
 
 // restoredSagas returns the instances that --restored stands for, with their revisions.
 func restoredSagas(ctx context.Context, s *cli.Session) (ids []dedup.ClaimID, revisions []int64, err error) {
-	plan, err := repair.DecideRestoredSagas{}.Plan(ctx, s.Roles())
+	if s.Database == "" {
+		s.Note("receivers in other databases are looked at only if $%s lists them", cli.DatabasesVariable)
+	}
+	plan, err := repair.DecideRestoredSagas{Others: s.Others}.Plan(ctx, s.Roles())
 	if plan.LeftOut > 0 {
 		s.Note("left out: %s whose command or answer is a dead letter; see `%s`", cli.Counted(plan.LeftOut, "instance"), repair.Line(plan.Next))
 	}

@@ -39,6 +39,7 @@ type Deployment struct {
 
 	peers     peers
 	holds     holds
+	replay    replay
 	outbox    station
 	positions positions
 	follows   bool  // pauses and rebuilds
@@ -62,6 +63,8 @@ type Consumer struct {
 	Beside        []string
 	// Observes means that its claims are separate, so that it signs no terms. Defers means that it reads deferred messages.
 	Observes, Defers bool
+	// SharesGroup means that the services of other databases read with its group too.
+	SharesGroup bool
 	// UnlessLenient is a mistake that release a31056e4 has let pass, or nil.
 	UnlessLenient error
 

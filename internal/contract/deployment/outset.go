@@ -66,6 +66,9 @@ func (r *Deployment) Begin(ctx context.Context, connection any) error {
 	}
 	err := r.begin(ctx, connection)
 	if err == nil {
+		err = r.rewindAll(ctx, connection)
+	}
+	if err == nil {
 		r.beginLooking(ctx, connection)
 	}
 	return err
@@ -107,7 +110,10 @@ func (r *Deployment) begin(ctx context.Context, connection any) error {
 
 // settleOutsets returns the contracts with the outset of each consumer that asks for one.
 func (r *Deployment) settleOutsets(ctx context.Context, connection any) (all contracts, now time.Time, err error) {
-	if all, now, err = r.readAt(ctx, r.Store, true); err != nil {
+	if all, now, err = r.readAt(ctx, r.Store, true); err == nil {
+		r.replay, err = replayIn(all)
+	}
+	if err != nil {
 		return all, now, mistake.Within("database", err)
 	}
 	var wrong []error
@@ -151,12 +157,18 @@ func (r *Deployment) decideOutset(ctx context.Context, all contracts, d *Consume
 		return nil
 	case asked.StartAt.After(now.Add(time.Minute)):
 		return errors.New("StartAt is in the future")
+	case asked.StartNow && r.replay.isOpen:
+		return errors.New("a restore is under way, and its backup lacks this consumer's start point: " +
+			"set StartAt in its place, to the time of its first start; if it is new, that is now")
 	}
 	made := &outset{Broker: d.Terms.Broker, Topic: d.Terms.Topic, From: asked.StartAt, Decided: now}
 	if asked.StartNow {
 		made.From = now
 	}
 	made.Position, err = log.Position(ctx, d.Terms.Group, made.Topic, asked.StartAt)
+	if errors.Is(err, horizon.ErrHasPosition) && !r.replay.until.IsZero() && !d.SharesGroup { // from after the backup, and it is about to be rewound
+		err = nil
+	}
 	keeps := errors.Is(err, horizon.ErrHasPosition)
 	switch {
 	case keeps && asked.Rebuilds != "":

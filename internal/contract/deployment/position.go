@@ -83,7 +83,7 @@ func (p *positions) lookWith(read reading) {
 // KeepPositions keeps the facts current until ctx ends. It also logs the progress of each rebuild, until that has caught up.
 // While all consumers are idle, it looks only after each sign of life, which has read the contracts anyway.
 func (r *Deployment) KeepPositions(ctx context.Context) {
-	caughtUp, busy := make(map[*Consumer]bool), time.Second
+	caughtUp, replayed, busy := make(map[*Consumer]bool), make(map[*Consumer]bool), time.Second
 	for again := time.After(busy); r.positions.broker != nil; {
 		var read reading
 		select {
@@ -105,6 +105,9 @@ func (r *Deployment) KeepPositions(ctx context.Context) {
 			}
 			if one.Outset.Rebuilds != "" && !caughtUp[one] {
 				caughtUp[one] = one.tellProgress(ctx, fact)
+			}
+			if !r.replay.until.IsZero() && !replayed[one] {
+				replayed[one] = r.tellReplayed(ctx, one, fact)
 			}
 		}
 	}

@@ -21,6 +21,10 @@ import (
 const (
 	// Restore is the last restore; see package whole.
 	Restore = " restore"
+	// Backup is where the consumers stood at the backup of a restore that is under way or suspected; see package backup.
+	Backup = " backup"
+	// Reconciled is what comparisons with a provider's exports have left to know; see package reconciled.
+	Reconciled = " reconciled"
 	// Lifecycle has the pauses and rebuilds; see package lifecycle.
 	Lifecycle = " lifecycle"
 	// Outbox is the broker to which the outbox is published; see package destination.
@@ -35,10 +39,12 @@ const (
 
 // subjects name the records in the error of a read.
 var subjects = map[string]string{
-	Restore:   "the last restore",
-	Lifecycle: "which consumers are paused",
-	Outbox:    "the outbox's broker",
-	Scheduled: "the last scheduled call",
+	Restore:    "the last restore",
+	Backup:     "where the consumers stood at the backup",
+	Reconciled: "what was reconciled",
+	Lifecycle:  "which consumers are paused",
+	Outbox:     "the outbox's broker",
+	Scheduled:  "the last scheduled call",
 }
 
 // Consumers returns the contracts of consumers, sorted by name, and no record. It returns none if from is nil. The errors

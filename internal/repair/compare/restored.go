@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair/payments"
+	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/sagas/ending"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/text/plural"
@@ -28,6 +29,11 @@ type restoration struct {
 	habits, kinds map[string]*habits
 	// last is when the latest payment that the backup knows was made, and reached when the latest of them that is in the export.
 	last, reached time.Time
+	// state is that of the store, and window the shortest that a call of the backup has to this provider, or nil.
+	state  whole.State
+	window *time.Duration
+	// paidByHand are the IDs of the payments whose held records an operator is to complete.
+	paidByHand []string
 	// kept is for [store.RedriveOrder].KeptBefore.
 	kept time.Duration
 }
@@ -52,15 +58,21 @@ func habitsOf(all map[string]*habits, name string) *habits {
 }
 
 // findHeld reads the records that a restore holds. A store that does not know its consumers has none.
-func (r *reconciliation) findHeld(ctx context.Context) error {
+func (r *reconciliation) findHeld(ctx context.Context) (err error) {
 	const page = 1000
 	r.restored.habits, r.restored.kinds = make(map[string]*habits), make(map[string]*habits)
+	if r.restored.state, err = whole.Load(ctx, r.store); err == nil {
+		err = r.loadExplained(ctx)
+	}
+	if err != nil {
+		return err
+	}
 	r.Export.markExplained(r.order.Explained)
 	if r.store.Watched == nil {
 		return nil
 	}
-	whole, err := r.store.Watched.Overview(ctx)
-	for _, of := range whole.Consumers {
+	overview, err := r.store.Watched.Overview(ctx)
+	for _, of := range overview.Consumers {
 		for skip, more := 0, of.Unresolved > 0 && !of.Shadow; more && err == nil; skip += page {
 			var some []store.Unresolved
 			some, err = r.store.Resolver.Unresolved(ctx, of.Name, 0, skip, page)
@@ -107,6 +119,9 @@ func (r *reconciliation) learn(record store.RecordState) {
 		}
 		if one.purpose != prepares && one.Provider == r.Provider {
 			of.learnSite(site{one.Provider, one.Step, one.Operation})
+			if shortest := r.restored.window; one.Window != nil && one.FirstAt.Before(r.restored.until) && (shortest == nil || *one.Window < *shortest) {
+				r.restored.window = one.Window
+			}
 		}
 	}
 	if record.Record.Status == dedup.Completed {
@@ -127,7 +142,7 @@ func (r *reconciliation) hasRows(made store.MadeCall) bool {
 // decideHeld comes after all records with calls were compared.
 func (r *reconciliation) decideHeld(ctx context.Context) error {
 	// The export has a call that the backup knows: the record was compared like any other.
-	all := slices.DeleteFunc(r.restored.held, func(one *held) bool { return slices.ContainsFunc(one.Calls, r.hasRows) })
+	all := slices.DeleteFunc(slices.Clone(r.restored.held), func(one *held) bool { return slices.ContainsFunc(one.Calls, r.hasRows) })
 	for _, one := range all {
 		r.search(one)
 	}
@@ -139,8 +154,25 @@ func (r *reconciliation) decideHeld(ctx context.Context) error {
 	r.result.Unexplained, r.result.Held = left.objects, reasons
 	for _, one := range all {
 		var verb store.Verb
+		one.proven = one.proven || r.wasUndoneByUs(one)
+		isDeclined := len(one.found) > 0 && len(one.differences) == 0 && !one.proven
+		if r.order.Finish && isDeclined {
+			one.differences = []Difference{one.difference(Unclear)}
+		}
+		if r.order.Finish && (isDeclined || hasArrived(one.differences)) {
+			proven := one.proven && r.mayBeCutShort(one, left) == ""
+			if err := r.finish(ctx, one.RecordState, one.differences, r.wasKnownToProvider(one), proven); err != nil {
+				return err
+			}
+			if last := len(r.unbooked) - 1; last >= 0 && r.unbooked[last].ClaimID == one.ClaimID {
+				r.restored.paidByHand = append(r.restored.paidByHand, r.newlyExplained(one.differences)...)
+			}
+			continue
+		}
 		switch {
-		case one.proven || r.wasUndoneByUs(one):
+		case one.proven && r.order.Finish: // the export shows only calls that move no money
+			one.differences = []Difference{one.difference(Unclear)}
+		case one.proven:
 			verb = store.ResolveCompleted
 			if why := r.mayBeCutShort(one, left); why != "" {
 				verb, one.differences = "", []Difference{one.difference(Held)}
@@ -291,7 +323,7 @@ func (r *reconciliation) resolve(ctx context.Context, one store.RecordState, ver
 		}
 		resolved = err == nil
 	}
-	if resolved && verb == store.ResolveReopened {
+	if resolved && verb != store.ResolveCompleted {
 		if err := r.redrive(ctx, one.ClaimID); err != nil {
 			return fmt.Errorf("record %v is released, and its dead letter is not redriven: %w", one.ClaimID, err)
 		}

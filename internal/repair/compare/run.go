@@ -17,8 +17,8 @@ const maxDivergences = 10_000
 
 // Order says what [Run] may change. The action Reconcile describes its fields.
 type Order struct {
-	Who, Why string
-	Dry      bool
+	Who, Why    string
+	Dry, Finish bool
 	// HasSince means that the operator has said how far back the export reaches.
 	HasSince  bool
 	Release   []string
@@ -63,6 +63,8 @@ type reconciliation struct {
 	order    Order
 	result   Result
 	restored restoration
+	// unbooked are the records that are paid, and that can't be finished.
+	unbooked []store.RecordState
 }
 
 // Run compares the records of a store, which needs the roles RecordLister and Resolver. An export serves one run at a time.
@@ -113,13 +115,16 @@ func (r *reconciliation) run(ctx context.Context) error {
 	for one := range r.Rest() {
 		r.list(Finding{Difference: one, Record: dedup.Record{Status: dedup.Completed}})
 	}
-	return nil
+	return r.keepFindings(ctx)
 }
 
 func (r *reconciliation) compare(ctx context.Context, one store.RecordState) error {
 	r.learn(one)
 	differences, proven := r.Compare(one)
-	if proven {
+	if r.order.Finish && one.Record.Unresolved(one.Now, 0) && hasArrived(differences) {
+		return r.finish(ctx, one, differences, isKnownToProvider(one), proven)
+	}
+	if proven && !r.order.Finish {
 		return r.resolve(ctx, one, store.ResolveCompleted, differences)
 	}
 	return r.resolve(ctx, one, "", differences)

@@ -20,11 +20,13 @@ const (
 	Lacking     Verdict = "lacking"
 	Held        Verdict = "held"
 	Compensated Verdict = "compensated"
+	Finished    Verdict = "finished"
+	Unbooked    Verdict = "unbooked"
 )
 
 // Verdicts returns all verdicts.
 func Verdicts() []Verdict {
-	return []Verdict{Unrecorded, Repeated, Unequal, Unchecked, Reversed, Declined, Pending, Unclear, Missing, Absent, Lacking, Held, Compensated}
+	return []Verdict{Unrecorded, Repeated, Unequal, Unchecked, Reversed, Declined, Pending, Unclear, Missing, Absent, Lacking, Held, Compensated, Finished, Unbooked}
 }
 
 // Advice explains the verdict and what to do about it.
@@ -47,6 +49,8 @@ func (v Verdict) Advice() string {
 		Lacking:     "held by a restore, and every effect in the export belongs to another record. --apply lets it run, and redrives its message",
 		Held:        "held by a restore, and the export proves neither that it is done nor that it is lacking. Do not release the record before you know",
 		Compensated: "a saga is on its way forward, but the run that a restore has lost has undone this step. --apply turns it back; then compare again",
+		Finished:    "has reached the provider, which still knows its key. --finish runs its handler again: that gets the first answer, and books it. Do not book it yourself",
+		Unbooked:    "paid, not booked, and its handler can't run again. Book it by hand, and then complete its record; `oncebox stuck` lists it until then",
 	}[v]
 }
 

@@ -2,14 +2,19 @@ package whole
 
 import (
 	"context"
+	"encoding/json"
+	"math"
+	"strconv"
 	"strings"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/roles"
 )
 
-// A service notices a restore that nobody has begun by two signs. Neither is given by a failover that has lost nothing.
+// A service notices a restore that nobody has begun by the store's server, and by its broker. A failover that has lost nothing gives no sign:
+// its server was running at the last sign of life.
 
 // Positioned is the role of a broker's connection that keeps the positions of consumers outside the store.
 type Positioned interface {
@@ -27,14 +32,76 @@ func homeOf(ctx context.Context, st *roles.Store) string {
 	return ""
 }
 
-func isCopy(was, is string) bool {
-	a, b := strings.Fields(was), strings.Fields(is)
-	return len(a) > 0 && len(b) > 0 && (a[0] != b[0] || len(a) == 3 && len(b) == 3 && a[1] == b[1] && a[2] != b[2])
+// home is a result of [roles.Housed].Home. Only Postgres has more than an ID, and release d158059e only the first three.
+type home struct {
+	id, version, cluster, timeline string
+	started                        time.Time
+}
+
+func parseHome(text string) home {
+	fields := append(strings.Fields(text), "", "", "", "", "")
+	found := home{id: fields[0], version: fields[1], cluster: fields[2], timeline: fields[3]}
+	if seconds, err := strconv.ParseFloat(fields[4], 64); err == nil {
+		found.started = time.UnixMilli(int64(math.Round(seconds * 1000)))
+	}
+	return found
+}
+
+// longOutage is more than a server takes to start again, and less than a snapshot is old when it runs.
+const longOutage = 10 * time.Minute
+
+// signIn compares the store's home with the last that anybody has vouched for. It returns "" if that shows no restore.
+func (s State) signIn(ctx context.Context, st *roles.Store, now string) string {
+	was, is := parseHome(s.Home+" "+s.Server), parseHome(now)
+	switch {
+	case was.id == "" || is.id == "":
+		return ""
+	case was.id != is.id, was.cluster != "" && was.version == is.version && was.cluster != is.cluster:
+		return "it is a copy, as from a dump"
+	case was.cluster != is.cluster, is.started.Equal(was.started):
+		return ""
+	}
+	switch last, stopped := lastLife(ctx, st); {
+	case last.IsZero(), !is.started.After(last):
+	case was.timeline != "" && was.timeline != is.timeline:
+		return "its server has started on a new timeline after the last sign of life, as for a restore to a point in time"
+	case !stopped && is.started.Sub(last) > longOutage:
+		return "its server has started long after the last sign of a running service, as from a snapshot"
+	}
+	return ""
+}
+
+// lastLife returns the last sign of life of any service, or zero, and whether that was the end of a process.
+func lastLife(ctx context.Context, st *roles.Store) (last time.Time, stopped bool) {
+	rows, _ := note.Consumers(ctx, st.Contracts) // the start reports an outage, and a damaged contract
+	for _, row := range rows {
+		var signed contract.Contract
+		_ = json.Unmarshal(row.Terms, &signed)
+		for _, one := range signed.Deployments {
+			if one.Seen.After(last) {
+				last, stopped = one.Seen, one.Stopped
+			}
+		}
+	}
+	return last, stopped
+}
+
+// Shows reports whether the store has given a sign of a restore, or would give one at the start of a service.
+func (s State) Shows(ctx context.Context, st *roles.Store) bool {
+	return s.Sign != "" || s.signIn(ctx, st, homeOf(ctx, st)) != ""
 }
 
 // vouch records that an operator knows what has happened to the store.
 func (s *State) vouch(ctx context.Context, st *roles.Store) {
-	s.Home, s.Sign, s.Noticed = homeOf(ctx, st), "", time.Time{}
+	s.Sign, s.Noticed = "", time.Time{}
+	s.setHome(homeOf(ctx, st))
+}
+
+// setHome keeps Home as release d158059e reads it.
+func (s *State) setHome(text string) {
+	fields := strings.Fields(text)
+	known := min(len(fields), 3)
+	s.Home, s.Server = strings.Join(fields[:known], " "), strings.Join(fields[known:], " ")
 }
 
 // Notice looks for signs that the store has gone back, stores the first, and returns it. It stays until [Declare] or [End].
@@ -46,18 +113,16 @@ func Notice(ctx context.Context, st *roles.Store, now time.Time, ahead func(sinc
 	}
 	home := homeOf(ctx, st)
 	state, _, err := record.Change(ctx, st.Contracts, func(s *State) error {
-		switch {
-		case s.Sign != "":
+		if s.Sign != "" {
 			return nil
-		case isCopy(s.Home, home):
-			s.Sign = "it is a copy, as from a dump"
-		default:
+		}
+		if s.Sign = s.signIn(ctx, st, home); s.Sign == "" {
 			s.Sign = ahead(s.Until)
 		}
 		if s.Sign != "" {
 			s.Noticed = now
 		} else if home != "" {
-			s.Home = home
+			s.setHome(home)
 		}
 		return nil
 	})

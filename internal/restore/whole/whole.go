@@ -20,11 +20,15 @@ const record note.Name[State] = note.Restore
 type State struct {
 	// Until is the time up to which all records and instances may be missing.
 	Until time.Time `json:"distrusted_until"`
+	// From is a time before all that is missing, or zero if that is unknown.
+	From time.Time `json:"from,omitzero"`
 	// Open means that the replay has not caught up. Ended is when it had, or zero.
 	Open  bool      `json:"open,omitempty"`
 	Ended time.Time `json:"ended,omitzero"`
 	// Home is the last result of [roles.Housed].Home that anybody has vouched for.
 	Home string `json:"home,omitempty"`
+	// Server is what follows in that result, and changes with each start of the server.
+	Server string `json:"server,omitempty"`
 	// Sign says why the store seems to have gone back although no restore was begun, or is empty. Noticed is since when.
 	Sign    string    `json:"sign,omitempty"`
 	Noticed time.Time `json:"noticed,omitzero"`
@@ -59,6 +63,12 @@ func Load(ctx context.Context, st *roles.Store) (State, error) {
 	return found, err
 }
 
+// Find is Load in the rows of the contracts.
+func Find(rows []store.Contract) (State, error) {
+	found, _, err := record.Find(rows)
+	return found, err
+}
+
 // CanHold reports whether a restore of this store can be open. The others only know up to when they are distrusted.
 func CanHold(st *roles.Store) bool {
 	return st.Sagas != nil
@@ -68,14 +78,28 @@ func CanHold(st *roles.Store) bool {
 // until [End]. A running process may have read its [Watch] already. The errors include [store.ErrNoTables] and [store.ErrNoRights].
 func Declare(ctx context.Context, in store.Contracts, until time.Time, open bool) error {
 	_, _, err := record.Change(ctx, in, func(s *State) error {
-		s.vouch(ctx, roles.Of(in))
-		s.Open = s.Open || open
-		if until.After(s.Until) {
-			s.Until = until
-		}
+		s.declare(ctx, in, until, open)
 		return nil
 	})
 	return err
+}
+
+// Begin is [Declare] for a restore with a replay, of a backup that has all from before a time. That may be zero.
+func Begin(ctx context.Context, in store.Contracts, from, until time.Time) error {
+	_, _, err := record.Change(ctx, in, func(s *State) error {
+		s.declare(ctx, in, until, true)
+		s.From = from
+		return nil
+	})
+	return err
+}
+
+func (s *State) declare(ctx context.Context, in store.Contracts, until time.Time, open bool) {
+	s.vouch(ctx, roles.Of(in))
+	s.Open = s.Open || open
+	if until.After(s.Until) {
+		s.Until, s.From = until, time.Time{}
+	}
 }
 
 // ErrNotOpen means that there is no restore to end.

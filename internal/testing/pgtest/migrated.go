@@ -26,6 +26,16 @@ func Migrated(t testing.TB) *DB {
 	return db
 }
 
+// Copy returns a database with all that one of [Migrated] has now. It ends the connections to that.
+func (db *DB) Copy(t testing.TB) *DB {
+	t.Helper()
+	db.Pool.Reset()
+	execute(t.Context(), t, server(t).DSN, `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = '`+db.Schema+`'`)
+	dsn, err := address(create(t, "test_"+randomName(), "TEMPLATE "+db.Schema), db.Schema)
+	require.NoError(t, err)
+	return newDB(t, db.Schema, dsn)
+}
+
 // Installed returns the address of a database of the test's own, which is like a new user's after `oncebox migrate up`.
 func Installed(t testing.TB) string {
 	t.Helper()

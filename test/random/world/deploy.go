@@ -20,6 +20,9 @@ type program struct {
 	options [3]words
 
 	mailer, credits, rekeyed bool
+	// mailerSince is when the mailer was added. After a restore, that is its StartAt.
+	mailerSince time.Time
+	restored    bool
 	// The steps of a rebuild: billing-2 is added, billing is removed, and billing is retired.
 	rebuilt, replaced, retired bool
 	// keysMayChange lasts until the deployments with the former keys count as ended.
@@ -44,6 +47,9 @@ func (p program) configure(c *oncebox.Settings, r reader, database int) {
 		c.Batch = 10
 	}
 	c.StartNow, c.KeysMayChange = r.name == "mailer", p.keysMayChange
+	if c.StartNow && p.restored {
+		c.StartNow, c.StartAt = false, p.mailerSince
+	}
 	if r.name == "billing-2" && !p.retired {
 		c.Rebuilds, c.StartAt = "billing", time.Unix(0, 0) // all that is left
 	}
@@ -86,6 +92,10 @@ func (w *world) change(flag *bool) (changed bool) {
 
 // addMailer adds a consumer that starts now.
 func (w *world) addMailer(step) {
+	if !w.program.mailer {
+		w.pass(time.Millisecond) // so that the time tells earlier messages from later ones
+		w.program.mailerSince = time.Now()
+	}
 	if w.change(&w.program.mailer) {
 		w.ledger.from["mailer"] = len(w.ledger.copies)
 	}

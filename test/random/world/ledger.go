@@ -1,7 +1,6 @@
 package world
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -164,15 +163,6 @@ func (l *ledger) beginRebuild(isDeleted func(time.Time) bool) {
 		first++
 	}
 	l.from["billing-2"] = first
-}
-
-// noteRisk is for the intents that were sent before a time.
-func (l *ledger) noteRisk(before time.Time, risk string) {
-	for _, one := range l.intents {
-		if !one.sent.After(before) {
-			one.risk = cmp.Or(one.risk, risk)
-		}
-	}
 }
 
 // noteDeletion is for a consumer that had a backlog while the broker deleted the messages from before a time.

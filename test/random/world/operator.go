@@ -72,7 +72,11 @@ func (o operator) follow(need triage.Need) {
 			}
 			return true
 		case repair.IfReplayed:
-			return o.isReplayed()
+			isReplayed := o.isReplayed()
+			if isReplayed {
+				o.beforeTheEnd()
+			}
+			return isReplayed
 		}
 		return premise == repair.IfNothingLost // every restore of a story is declared
 	})
@@ -132,7 +136,7 @@ func (o operator) do(action repair.Action) {
 		a.Order = byAnn
 		_, err = a.Do(ctx, o.store)
 	case repair.DecideRestoredSagas:
-		a.Order = byAnn
+		a.Order, a.Others = byAnn, o.others
 		var moves []repair.SagaMove
 		moves, err = a.Do(ctx, o.store)
 		for _, one := range moves {

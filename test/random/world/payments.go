@@ -56,13 +56,6 @@ func (o operator) decideRecord(claim dedup.ClaimID) {
 		}
 	}
 	isMade := o.bank.has(wanted.kind, wanted.id)
-	if !isMade && slices.ContainsFunc(record.Calls, func(call store.MadeCall) bool { return o.bank.repeatsError(call.Key) }) {
-		for _, one := range o.ledger.intents {
-			if one.Name == wanted.id || one.Verb == "checkout" && record.Consumer.Name == "till" { // the operator waits for that receiver
-				one.risk = "a released call gets the provider's error again"
-			}
-		}
-	}
 	o.choose(choices, func(premise repair.Premise) bool {
 		if premise == repair.IfBookedByHand && isMade {
 			o.bookMovement(wanted)
@@ -119,15 +112,15 @@ func (w *world) finishByHand(m movement) bool {
 	return true
 }
 
-// reconcileDaily applies the bank's statement. With "unread", a cron job does that, and nobody reads its output.
-func (w *world) reconcileDaily(s step) {
+// reconcileDaily applies the bank's statement. A cron job does that, and nobody reads its output.
+func (w *world) reconcileDaily(step) {
 	if db := w.homes["payments"]; !db.away && db.restoredFrom.IsZero() {
-		w.operatorAt(db, s.Words).reconcile(repair.Reconcile{})
+		w.operatorAt(db, nil).reconcile(repair.Reconcile{})
 	}
 }
 
-// reconcile applies the whole statement, and books the payments that this completes.
-func (o operator) reconcile(action repair.Reconcile) compare.Result {
+// reconcile finishes what the whole statement proves, and reports whether that has resolved anything.
+func (o operator) reconcile(action repair.Reconcile) bool {
 	statement := o.bank.statement()
 	export, err := compare.NewExport(context.Background(), func(add func(payments.Row) error) (_ payments.Summary, err error) {
 		for i, one := range statement {
@@ -141,27 +134,11 @@ func (o operator) reconcile(action repair.Reconcile) compare.Result {
 		return payments.Summary{Rows: len(statement)}, err
 	})
 	check(err)
-	action.Order, action.Provider, action.Export = byAnn, o.bank.profile.Name, export
+	action.Order, action.Provider, action.Export, action.Finish = byAnn, o.bank.profile.Name, export, true
 	result, err := action.Do(context.Background(), o.store)
 	o.tellCommand(action, err)
 	o.tell("it finds %v, and holds %v", result.Counts, result.Held)
-	for _, found := range result.Found {
-		if found.What != compare.Unrecorded || !found.Resolved {
-			continue
-		}
-		for i, one := range statement {
-			if !slices.Contains(found.Objects, objectOf(i)) {
-				continue
-			}
-			of := o.ledger.intent(one.id)
-			if of.hindrance = "reconcile"; o.isHalfPaid(one.whole()) {
-				of.risk = "reconcile completes half a payment"
-			} else if !o.how.Has("unread") {
-				o.bookMovement(one.whole())
-			}
-		}
-	}
-	return result
+	return slices.ContainsFunc(result.Found, func(one compare.Finding) bool { return one.Resolved })
 }
 
 func objectOf(movement int) string { return fmt.Sprint("mv_", movement+1) }
@@ -176,9 +153,9 @@ func (w *world) bookMovement(one movement) {
 	}
 }
 
-// reconcileRestore is step 5 of a restore. The operator explains the movements that no handler has made.
-func (o operator) reconcileRestore(backup time.Time) {
-	action := repair.Reconcile{Since: time.Since(backup) + time.Hour, Until: time.Now(), Explained: o.db.explained}
+// reconcileRestore is step 3 of a restore. The operator explains the movements that no handler has made.
+func (o operator) reconcileRestore(backup time.Time) bool {
+	action := repair.Reconcile{Since: time.Since(backup) + time.Hour, Until: time.Now(), Explained: make(map[string]bool)}
 	for _, r := range o.readers(o.program) {
 		if r.service == "payments" {
 			action.Release = append(action.Release, r.name)
@@ -194,11 +171,5 @@ func (o operator) reconcileRestore(backup time.Time) {
 			action.Explained[objectOf(i)] = true
 		}
 	}
-	action.Explain = func(objects []string) error {
-		for _, one := range objects {
-			o.db.explained[one] = true
-		}
-		return nil
-	}
-	o.reconcile(action)
+	return o.reconcile(action)
 }

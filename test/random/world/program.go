@@ -254,10 +254,13 @@ func (s service[Tx]) bill(ctx context.Context, tx Tx, consumer, id string) error
 		return s.run(ctx, tx, consumer, consumer, id)
 	}
 	made := invoice{Number: id, ID: id}
-	if s.world.setup.Has("fresh-keys") {
-		made.Number = s.world.ledger.freshNumber()
+	var err error
+	if s.world.setup.Has("made-keys") {
+		made.Number, err = oncebox.StableID(ctx, "invoice")
 	}
-	err := oncebox.Publish(ctx, topicInvoices, made)
+	if err == nil {
+		err = oncebox.Publish(ctx, topicInvoices, made)
+	}
 	if err == nil && s.world.setup.Has("reminders") {
 		err = oncebox.Publish(ctx, topicReminders, note{id}, func(m *outbox.Message) { m.Delay = 10 * time.Minute })
 	}

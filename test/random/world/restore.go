@@ -1,10 +1,13 @@
 package world
 
 import (
+	"context"
 	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/store"
 )
 
 // backup is what the story knows of a database's last copy.
@@ -12,7 +15,6 @@ type backup struct {
 	at      time.Time
 	program program
 	work    handwork
-	backlog bool
 }
 
 // backup replaces the one that each database has from its first start.
@@ -21,7 +23,7 @@ func (w *world) backup(s step) { w.backUp(w.homes[s.Name]) }
 func (w *world) backUp(db *database) {
 	if !db.away && db.restoredFrom.IsZero() {
 		w.site.Backup(db.number)
-		db.backup = &backup{time.Now(), w.program, w.ledger.work[db.number].clone(), w.hasBacklog(db)}
+		db.backup = &backup{time.Now(), w.program, w.ledger.work[db.number].clone()}
 	}
 }
 
@@ -36,12 +38,9 @@ func (w *world) replay(s step) {
 	w.supervise()
 }
 
-// rewindBy is the manual's "few minutes before the backup".
-const rewindBy = 3 * time.Minute
-
-// restore does the first three steps of docs/deployment.md#restore, with a backup of the last five days. The operator goes on
-// when `oncebox stuck` says so. With "oldest", groups are deleted as the manual says for JetStream. With "late", the bank forgets its
-// keys meanwhile. With "answers-last", the sagas' answers are replayed only after a pause.
+// restore does the first two steps of docs/restore.md, with a backup of the last five days. The operator goes on when `oncebox stuck`
+// says so. With "oldest", the groups are deleted too. With "late", the bank forgets its keys meanwhile. With "answers-last", the sagas'
+// answers are replayed only after a pause.
 func (w *world) restore(s step) {
 	db := w.homes[s.Name]
 	from := db.backup
@@ -55,26 +54,29 @@ func (w *world) restore(s step) {
 	}
 	w.site.Restore(db.number)
 	w.ledger.work[db.number] = from.work.clone()
-	db.restoredFrom, db.explained = from.at, make(map[string]bool)
+	db.restoredFrom = from.at
 	w.noteDoubt(db)
-	w.operatorAt(db, nil).do(repair.BeginRestore{})
+	var begin repair.BeginRestore
+	if s.Has("oldest") { // the store in memory gives no sign of its restore
+		begin.Backup = from.at
+	}
+	w.operatorAt(db, nil).do(begin)
 	if _, ok := w.reader("answering"); ok && db == w.homes["shop"] && s.Has("answers-last") {
 		w.operatorAt(db, nil).do(repair.PauseConsumer{Consumer: "answering"})
 	}
 
-	if from.backlog && !s.Has("oldest") {
-		w.ledger.noteRisk(from.at.Add(-rewindBy), "a restore skips a message that was unread at the backup")
-	}
 	if db == w.homes["shop"] {
 		w.takeShopBack(from)
 	}
 	for _, r := range w.readers(w.program) {
-		to := from.at.Add(-rewindBy)
-		if s.Has("oldest") || !slices.Contains(w.readers(from.program), r) {
-			to = time.Time{}
+		if w.homes[r.service] != db {
+			continue
 		}
-		if w.homes[r.service] == db {
-			w.site.Rewind(r.name, r.topic, to)
+		if s.Has("oldest") {
+			w.site.Rewind(r.name, r.topic, time.Time{})
+		}
+		if w.ledger.isPaused(r.name) { // as the command says
+			w.operatorAt(db, nil).do(repair.PauseConsumer{Consumer: r.name})
 		}
 	}
 	db.stopped = false
@@ -84,7 +86,7 @@ func (w *world) restore(s step) {
 // takeShopBack prepares to repeat the deployments since a backup, and has the clients send again.
 func (w *world) takeShopBack(to *backup) {
 	w.program.keysMayChange = w.program.rekeyed && !to.program.rekeyed || to.program.keysMayChange
-	w.program.retired = to.program.retired
+	w.program.retired, w.program.restored = to.program.retired, true
 	if w.program.rebuilt && !to.program.rebuilt {
 		w.ledger.beginRebuild(w.isDeleted)
 	}
@@ -104,25 +106,46 @@ func (o operator) isReplayed() bool {
 	return o.isUp(o.db) && !slices.ContainsFunc(o.readers(o.program), isPaused) && !slices.ContainsFunc(o.ledger.intents, isRetried)
 }
 
-// afterRestore books again what was paid by hand, and does steps 5 and 6. An operator who is unsure decides each record and saga by itself instead.
-func (o operator) afterRestore() {
-	from := o.db.restoredFrom
-	o.db.restoredFrom = time.Time{}
-	if from.IsZero() {
+// beforeTheEnd books again what was paid by hand, and reconciles for as long as that moves something. An operator who is unsure decides each
+// record and saga by itself instead.
+func (o operator) beforeTheEnd() {
+	if o.db != o.homes["payments"] || o.db.restoredFrom.IsZero() {
 		return
 	}
 	for _, one := range o.bank.statement() {
-		if one.key == "" && o.db == o.homes["payments"] {
+		if one.key == "" {
 			o.bookMovement(one)
 		}
 	}
-	if o.how.Has("unsure") {
-		return
+	for i := 0; i < mostRounds && !o.how.Has("unsure") && o.reconcileRestore(o.db.restoredFrom); i++ {
+		o.pass(2 * rest)
 	}
-	if o.db == o.homes["payments"] {
-		o.reconcileRestore(from)
-	}
-	if o.db == o.homes["shop"] && mentions(o.story, "checkout") {
+}
+
+// mostRounds is more than a saga has steps.
+const mostRounds = 6
+
+// afterRestore lets the sagas go on that no replayed answer has moved.
+func (o operator) afterRestore() {
+	wasRestored := !o.db.restoredFrom.IsZero()
+	o.db.restoredFrom = time.Time{}
+	if wasRestored && !o.how.Has("unsure") && o.db == o.homes["shop"] && mentions(o.story, "checkout") {
 		o.do(repair.DecideRestoredSagas{})
 	}
+}
+
+// others visits the databases beside the operator's own, as the command does with those of $ONCEBOX_DATABASES.
+func (o operator) others(_ context.Context, visit func(*roles.Store) error) error {
+	for _, db := range o.databases {
+		if db == o.db {
+			continue
+		}
+		if db.away {
+			return store.ErrUnavailable
+		}
+		if err := visit(o.operatorAt(db, nil).store); err != nil {
+			return err
+		}
+	}
+	return nil
 }

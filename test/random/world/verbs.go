@@ -40,10 +40,10 @@ const services = "shop payments depot"
 //	pivot                          the charge of a direct purchase can't be undone
 //	payments-apart, depot-apart    that service has a database of its own
 //	forever                        the broker deletes nothing
-//	fresh-keys                     each run of a handler gives its event a new key
+//	made-keys                      a handler makes the key of its event, by StableID
 //	message-ids                    the receiver of events takes their message IDs for keys
 var opening = verb{"open", 0, func(*world, step) {}, "mall", []string{
-	"50 paying", "50 manual reconciler", "25 reminders", "15 job", "40 payments-apart", "30 depot-apart", "40 forever", "40 fresh-keys message-ids",
+	"50 paying", "50 manual reconciler", "25 reminders", "15 job", "40 payments-apart", "30 depot-apart", "40 forever", "40 made-keys message-ids",
 	"15 abandon retry-failure", "40 adyen paypal checkout-com gocardless", "20 pivot", "10 dues",
 }}
 
@@ -95,7 +95,7 @@ var verbs = []verb{
 	{"cancel", 2, (*world).cancel, "earlier c", nil},
 	{"erase", 2, (*world).erase, "earlier o", []string{"60 drop"}},
 	{"resume", 2, (*world).resume, "all", nil},
-	{"reconcile", 2, (*world).reconcileDaily, "payments", []string{"40 unread"}},
+	{"reconcile", 2, (*world).reconcileDaily, "payments", nil},
 	{"replay", 3, (*world).replay, "billing billing billing-2 mailer paying pricing noting", nil},
 	{"backup", 5, (*world).backup, "shop " + services, nil},
 	{"restore", 4, (*world).restore, "shop " + services, []string{"40 oldest", "30 late", "30 answers-last"}},

@@ -51,7 +51,6 @@ type database struct {
 	backup        *backup
 	// restoredFrom is the time of the backup, until the restore's procedure is done.
 	restoredFrom time.Time
-	explained    map[string]bool // the operator's file for reconcile
 }
 
 // play plays a story, mends all that it has broken, and returns its faults. Call it in a bubble of package testing/synctest.
@@ -173,10 +172,6 @@ func (w *world) skip(length time.Duration) {
 	}
 	w.supervise()
 	w.program.keysMayChange = w.program.keysMayChange && w.homes["shop"].running() == nil
-}
-
-func (w *world) hasBacklog(db *database) bool {
-	return slices.ContainsFunc(w.readers(w.program), func(r reader) bool { return w.homes[r.service] == db && !w.site.IsRead(r.name, r.topic) })
 }
 
 func (w *world) isUp(db *database) bool { return !w.brokerAway && !db.away && !db.stopped }

@@ -104,8 +104,16 @@ SELECT format('%s.%s %s %s', here.oid, 'oncebox.consumer'::regclass::oid, curren
 FROM pg_database AS here, pg_control_system()
 WHERE datname = current_database()`
 
-// Home identifies this copy of the tables.
+// A promotion writes its timeline into min_recovery_end_timeline, and the checkpoint follows later (CreateEndOfRecoveryRecord in xlog.c).
+const readServer = `
+SELECT format(' %s %s', greatest(timeline_id, min_recovery_end_timeline), extract(epoch FROM pg_postmaster_start_time())::numeric(20, 3))
+FROM pg_control_checkpoint(), pg_control_recovery()`
+
+// Home identifies this copy of the tables. The server's timeline and the time of its start follow, if it shows them.
 func Home(ctx context.Context, s *Store) (home string, err error) {
-	err = s.db.Query(ctx, func(on db.Session) error { return on.Row(ctx, s.db.In(readHome), nil, &home) })
-	return home, db.Unanswered("identify the database", err)
+	var server string
+	if err = s.db.Query(ctx, func(on db.Session) error { return on.Row(ctx, s.db.In(readHome), nil, &home) }); err == nil {
+		_ = s.db.Query(ctx, func(on db.Session) error { return on.Row(ctx, readServer, nil, &server) }) // a managed one may lack these functions
+	}
+	return home + server, db.Unanswered("identify the database", err)
 }

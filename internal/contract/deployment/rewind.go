@@ -1,0 +1,159 @@
+package deployment
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/horizon"
+	"github.com/oncebox/oncebox/internal/restore/backup"
+	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/text/mistake"
+)
+
+// After a restore, the first process of a consumer moves its group back to where it stood at the backup. The others wait for that, since
+// they would read on from the old position.
+
+const (
+	// rewindLease is how long a process has for one try, and membersGoWithin how long a broker may count killed ones as members.
+	rewindLease, membersGoWithin = 30 * time.Second, 75 * time.Second
+	rewindEvery                  = 500 * time.Millisecond
+)
+
+// replay is a restore that is under way, and whose backup is noted.
+type replay struct {
+	until time.Time // zero for none
+	// isOpen also holds for a restore that an earlier release has begun.
+	isOpen bool
+}
+
+func replayIn(all contracts) (found replay, err error) {
+	state, err := whole.Find(all.records)
+	if err != nil || !state.Open {
+		return found, err
+	}
+	noted, _, err := backup.Record.Find(all.records)
+	if found.isOpen = true; noted.For.Equal(state.Until) {
+		found.until = state.Until
+	}
+	return found, err
+}
+
+// rewindAll has the groups of all consumers rewound, if a restore is under way.
+func (r *Deployment) rewindAll(ctx context.Context, connection any) error {
+	log, hasLog := connection.(horizon.Log)
+	if r.replay.until.IsZero() || !hasLog {
+		return nil
+	}
+	var wrong []error
+	for _, one := range r.Consumers {
+		if one.SharesGroup {
+			one.Logger.WarnContext(ctx, "consumer is not rewound for the restore, since other databases have its group", "consumer", one.Name,
+				"next", "stop their services, and rewind the group yourself")
+		} else if err := r.rewind(ctx, log, one); err != nil {
+			wrong = append(wrong, mistake.Within(mistake.Consumer(one.Name), fmt.Errorf("rewind it for the restore: %w", err)))
+		}
+	}
+	return errors.Join(wrong...)
+}
+
+func (r *Deployment) rewind(ctx context.Context, log horizon.Log, c *Consumer) error {
+	process := rand.Text()[:8]
+	for began := time.Now(); ; {
+		place, err := r.takePlace(ctx, c, process)
+		switch {
+		case err != nil:
+			return err
+		case place.Rewound:
+			c.Position = place.To
+			return nil
+		case place.By == process:
+			if err = r.moveBack(ctx, log, c, place); err == nil {
+				continue
+			}
+			if !errors.Is(err, horizon.ErrInUse) {
+				return err
+			} else if time.Since(began) > membersGoWithin {
+				return fmt.Errorf("%w: stop the processes that have run before the restore was begun", err)
+			}
+		}
+		if !deadline.Sleep(ctx, rewindEvery) {
+			return ctx.Err()
+		}
+	}
+}
+
+// takePlace returns that of a consumer. Unless it is rewound or another process is at it, this one gets it.
+func (r *Deployment) takePlace(ctx context.Context, c *Consumer, process string) (place backup.Place, err error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	now, err := r.Store.Clock.Now(ctx)
+	if err != nil {
+		return place, err
+	}
+	_, _, err = backup.Record.Change(ctx, r.Store.Contracts, func(noted *backup.Backup) error {
+		var isKnown bool
+		if place, isKnown = noted.Places[c.Name]; !noted.For.Equal(r.replay.until) { // the restore has ended meanwhile
+			place = backup.Place{Rewound: true, To: c.Position}
+			return nil
+		}
+		if !isKnown || place.FromOutset || place.Topic != "" && place.Topic != c.Terms.Topic {
+			place = backup.Place{Topic: c.Terms.Topic, To: c.startPoint(), By: place.By, Until: place.Until}
+		}
+		if !place.Rewound && (place.By == process || now.After(place.Until)) {
+			place.By, place.Until = process, now.Add(rewindLease).UTC()
+		}
+		if noted.Places == nil {
+			noted.Places = make(map[string]backup.Place)
+		}
+		noted.Places[c.Name] = place
+		return nil
+	})
+	return place, err
+}
+
+// startPoint is where a consumer was to begin.
+func (c *Consumer) startPoint() horizon.Position {
+	at := c.Position
+	if c.outset != nil && c.outset.isIn(c.Terms) && at.Time.IsZero() && at.Offsets == nil {
+		at.Time = c.Skips
+	}
+	return at
+}
+
+// moveBack rewinds a group, and stores that.
+func (r *Deployment) moveBack(ctx context.Context, log horizon.Log, c *Consumer, place backup.Place) error {
+	asking, cancel := context.WithTimeout(ctx, rewindLease*2/3)
+	defer cancel()
+	begins, err := log.Rewind(asking, c.Terms.Group, c.Terms.Topic, place.To)
+	switch {
+	case errors.Is(err, horizon.ErrNoLog):
+		c.Logger.WarnContext(ctx, "consumer can't be rewound for the restore", "consumer", c.Name, "why", err.Error(), "next", "have its senders send again")
+	case err != nil:
+		return err
+	default:
+		c.Logger.InfoContext(ctx, "consumer is rewound to where it stood at the backup", "consumer", c.Name)
+	}
+	_, _, err = backup.Record.Change(asking, r.Store.Contracts, func(noted *backup.Backup) error {
+		if !noted.Sure { // an operator who has deleted the group knows better
+			begins = c.Position
+		}
+		if noted.For.Equal(r.replay.until) {
+			noted.Places[c.Name] = backup.Place{Topic: c.Terms.Topic, To: begins, Rewound: true}
+		}
+		return nil
+	})
+	return err
+}
+
+// tellReplayed says when a consumer has finished all that is older than the restore.
+func (r *Deployment) tellReplayed(ctx context.Context, c *Consumer, fact standing.Fact) (has bool) {
+	if has = fact.HasReplayed(r.replay.until); has {
+		c.Logger.InfoContext(ctx, "consumer has replayed what the restore has lost", "consumer", c.Name)
+	}
+	return has
+}

@@ -1,0 +1,103 @@
+package lifecycle_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/testing/pgtest"
+	"github.com/oncebox/oncebox/store/postgres"
+)
+
+var asOperator = repair.Order{Who: "operator", Why: "a test"}
+
+// restore makes a copy the bed's database. It has no claims, so whatever is replayed from before it runs again.
+func (b *bed) restore(backup *pgtest.DB) {
+	b.t.Helper()
+	var err error
+	b.db, b.DSN = backup, backup.DSN
+	b.store, err = postgres.New(b.db.Pool, postgres.Config{Schema: b.Schema})
+	require.NoError(b.t, err)
+	b.exec(`DELETE FROM oncebox.inbox`)
+}
+
+func (b *bed) beginRestore() {
+	b.t.Helper()
+	begun, err := repair.BeginRestore{Order: asOperator}.Do(b.t.Context(), roles.Of(b.store))
+	require.NoError(b.t, err)
+	require.True(b.t, begun.Backup.Sure)
+}
+
+func (b *bed) leftOfRestore() string {
+	b.t.Helper()
+	ended, err := repair.EndRestore{}.Plan(b.t.Context(), roles.Of(b.store))
+	require.NoError(b.t, err)
+	return ended.Left.String()
+}
+
+// loseTwenty restores a backup at which billing had handled ten entries, and ten were unread. It had handled these and ten more since.
+func (b *bed) loseTwenty(since ...role) {
+	b.t.Helper()
+	p := b.start(role{Name: billing})
+	b.send(10)
+	b.handlesFrom(billing, 1)
+	b.until("the broker has the acks", func() bool { return b.hasAcked(billing) })
+	p.stop()
+	b.send(10)
+	backup := b.db.Copy(b.t)
+	p = b.start(append(since, role{Name: billing})...)
+	b.send(10)
+	b.handlesFrom(billing, 1)
+	for _, one := range since {
+		b.handlesFrom(one.Name, 21)
+	}
+	p.stop()
+	b.restore(backup)
+}
+
+func (b *bed) hasAcked(name string) bool {
+	facts, err := standing.Load(b.t.Context(), roles.Of(b.store))
+	require.NoError(b.t, err)
+	return facts[name].HasCaughtUp()
+}
+
+func TestRestore_ServicesRewindThemselvesToTheBackup(t *testing.T) {
+	onEach(t, "Kafka NATS UnorderedNATS", func(t *testing.T, b *bed) {
+		b.loseTwenty()
+		b.beginRestore()
+		require.Equal(t, `now start or resume "billing", and wait for the replay`, b.leftOfRestore())
+		first, second := b.launch(role{Name: billing}), b.launch(role{Name: billing})
+		first.says("consumer has replayed")
+		second.says("consumer has replayed")
+		b.handlesFrom(billing, 1)
+		require.Equal(t, 1, strings.Count(first.String()+second.String(), "consumer is rewound"))
+		require.Equal(t, "the replay is over, so end it once clients have stopped retrying", b.leftOfRestore())
+	})
+}
+
+func TestRestore_ThatIsBegunLateGoesBackToWhereItWasNoticed(t *testing.T) {
+	onEach(t, "Kafka NATS", func(_ *testing.T, b *bed) {
+		b.loseTwenty()
+		b.start(role{Name: billing}).says("the database seems to have gone back").stop()
+		b.beginRestore()
+		b.start(role{Name: billing}).says("consumer has replayed")
+		b.handlesFrom(billing, 1)
+	})
+}
+
+func TestRestore_DecidesNoStartPointAgain(t *testing.T) {
+	onEach(t, "Kafka NATS", func(t *testing.T, b *bed) {
+		b.loseTwenty(role{Name: rebuilt, startNow: true})
+		b.beginRestore()
+		refused := b.launch(role{Name: billing}, role{Name: rebuilt, startNow: true})
+		<-refused.ended
+		require.ErrorContains(t, refused.err, "its backup lacks this consumer's start point")
+		b.start(role{Name: billing}, role{Name: rebuilt, startAt: time.Unix(1, 0)})
+		b.handlesFrom(rebuilt, 1)
+	})
+}
