@@ -182,7 +182,12 @@ func letterAction(action Action, by repair.Order, which repair.Letters) repair.L
 
 // runOfLetters prepares the change of the letters that were shown, and changes nothing yet.
 func (c *Console) runOfLetters(ctx context.Context, action Action, by repair.Order, shown []store.Forecast) (*run, error) {
-	steps, err := letterAction(action, by, repair.AsSeen(shown)).Start(ctx, c.roles, false)
+	return c.runOf(ctx, action, letterAction(action, by, repair.AsSeen(shown)), shown)
+}
+
+// runOf is runOfLetters for any change of them. action is the right that it needs.
+func (c *Console) runOf(ctx context.Context, action Action, change repair.LetterAction, shown []store.Forecast) (*run, error) {
+	steps, err := change.Start(ctx, c.roles, false)
 	switch {
 	case errors.As(err, new(repair.NoRelayError)):
 		return nil, errNoRelay

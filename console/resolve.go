@@ -84,6 +84,9 @@ func (v *visit) resolutions(story triage.Story) (offers []offer) {
 // resolve records a finding, and then drops or redrives the intent's letters.
 func (v *visit) resolve(ctx context.Context) error {
 	f := &v.form
+	if !f.Has("id") && f.Has("consumer") {
+		return v.finish(ctx)
+	}
 	id, version, by := f.id("id"), f.number("version"), v.ordered()
 	found, ok := findingNamed(f.Get("verb"))
 	f.check("verb", ok)

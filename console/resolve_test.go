@@ -63,3 +63,17 @@ func TestSagasAndOutbox_OneThatHasChangedKeepsAllAsTheyAre(t *testing.T) {
 	require.Zero(t, d.Confirmed.Load()+d.Refunded.Load())
 	brokenshop.Crawl(d.get) // each link of the trail leads to a page
 }
+
+func TestResolve_FinishesManyPaymentsByOnePress(t *testing.T) {
+	t.Parallel()
+	d := setup(t, brokenshop.Config{Unknown: 5})
+	stale := d.form(d.get("unknown"), "Finish 5 payments")
+	d.exec(`UPDATE oncebox.provider_key SET first_at = first_at - interval '2 days' WHERE claim_id = (SELECT claim_id FROM oncebox.provider_key LIMIT 1)`)
+	d.send(stale, http.StatusConflict)
+
+	d.press(d.form(d.get("unknown"), "Finish 4 payments"), "4 took effect")
+	for i := range 5 {
+		require.Equal(t, 1, d.Stripe.Charges()[fmt.Sprint("renewal-", i+1)])
+	}
+	require.Contains(t, d.get("unknown"), "A repeat with the same key is <b>not possible</b>", "the one beyond its window is left")
+}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/money/reconciled"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -14,7 +15,11 @@ import (
 )
 
 // doubt is a record whose outcome is unknown.
-type doubt struct{ store.RecordState }
+type doubt struct {
+	store.RecordState
+	// Paid means that an export has shown its payment.
+	Paid bool
+}
 
 // Repeat says whether the intent can run again with the same keys.
 func (d doubt) Repeat() string {
@@ -34,7 +39,7 @@ func (v *visit) unknown(ctx context.Context) error {
 	if v.form.err != nil {
 		return v.form.err
 	}
-	records, err := v.store.ListRecords(ctx, store.RecordQuery{Consumer: consumer, Which: store.ChooseUnresolved}, maxAsked)
+	records, err := v.unresolved(ctx, consumer)
 	if err != nil {
 		return err
 	}
@@ -49,12 +54,20 @@ func (v *visit) unknown(ctx context.Context) error {
 		title += " of " + consumer
 	}
 	var body struct {
-		Rows []doubt
-		Next string
+		Rows   []doubt
+		Next   string
+		Offers []offer
+	}
+	if body.Offers, err = v.offerToFinish(ctx, consumer, records); err != nil {
+		return err
+	}
+	found, err := reconciled.Load(ctx, v.roles)
+	if err != nil {
+		return err
 	}
 	records, body.Next = cut(records, skip, "unknown", "consumer", consumer)
 	for _, one := range records {
-		body.Rows = append(body.Rows, doubt{one})
+		body.Rows = append(body.Rows, doubt{one, found.IsPaid(one)})
 	}
 	return v.show(ctx, "unknown", page{Title: title, Commands: []string{v.command(flags("records list", "consumer", consumer)...)}, Body: body})
 }
@@ -95,7 +108,11 @@ func (v *visit) storyOf(ctx context.Context, id dedup.ClaimID) error {
 	}
 	if record := story.Record; record != nil {
 		if body.Consumer = record.Consumer.Name; record.Record.Unresolved(record.Now, 0) {
-			body.Doubt, body.Offers = &doubt{*record}, v.resolutions(story)
+			found, err := reconciled.Load(ctx, v.roles)
+			if err != nil {
+				return err
+			}
+			body.Doubt, body.Offers = &doubt{*record, found.IsPaid(*record)}, v.resolutions(story)
 		}
 		var texts []secret
 		for _, call := range record.Calls {

@@ -124,6 +124,36 @@ func TestLenient_ARetryMayGoOnAfterACallThatHasSucceeded(t *testing.T) {
 	}
 }
 
+func TestLeased_WarnsOfTwoEqualCallsInOneRun(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		firstStatus int
+		secondStep  string
+		warns       bool
+	}{
+		"both succeed":           {http.StatusOK, "", true},
+		"the second has a step":  {http.StatusOK, "second", false},
+		"the first is throttled": {http.StatusTooManyRequests, "", false},
+	} {
+		b := setupCalling(t, false)
+		transport, err := provider.NewTransport(provider.StripeV1(), provider.TransportConfig{Base: b})
+		require.NoError(t, err)
+		refund := func(ctx context.Context, status int) {
+			b.status = status
+			answer, err := transport.RoundTrip(httptest.NewRequestWithContext(ctx, http.MethodPost, "/v1/refunds", http.NoBody))
+			require.NoError(t, err)
+			require.NoError(t, answer.Body.Close())
+		}
+		_, err = b.Do(t.Context(), consumer.Request{Key: calledFor}, func(ctx context.Context) (store.Answer, error) {
+			refund(ctx, c.firstStatus)
+			refund(provider.WithStep(ctx, c.secondStep), http.StatusOK)
+			return store.Answer{}, nil
+		})
+		require.NoError(t, err)
+		require.Equal(t, c.warns, strings.Contains(b.log.String(), "the provider takes both for one"), name)
+	}
+}
+
 func TestLeased_WarnsIfTheProviderKnowsTheKeyOfAFirstCall(t *testing.T) {
 	t.Parallel()
 	for _, first := range []bool{true, false} {

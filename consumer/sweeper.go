@@ -13,9 +13,9 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"github.com/oncebox/oncebox/internal/deadline"
-	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/restore/age"
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
@@ -178,7 +178,7 @@ func (s *Sweeper) checkStore(ctx context.Context) {
 func (s *Sweeper) Once(ctx context.Context) (map[store.SweepPart]int64, error) {
 	end := time.Now().Add(s.config.Budget)
 	removed := make(map[store.SweepPart]int64)
-	if restored, _ := s.restores.Held(ctx, s.roles); restored.Open { // the replay needs old claims; an outage shows below
+	if restored, _ := s.restores.Held(ctx, s.roles); restored.NeedsOldClaims(time.Now()) { // an outage shows below
 		return removed, nil
 	}
 	var failed []error
@@ -309,7 +309,7 @@ func (c *steadyClock) judge(wall time.Time, running time.Duration) time.Time {
 	steady := c.since.Round(0).Add(running + c.gained)
 	gained := wall.Sub(steady)
 	switch {
-	case gained.Abs() < engine.ClockSkew:
+	case gained.Abs() < age.Skew:
 		c.jumped = 0
 	case c.jumped == 0:
 		c.jumped = running

@@ -18,6 +18,8 @@ type Facts struct {
 	Readable bool
 	// Reports are the services' reports on their consumers, newest first.
 	Reports []store.Reported
+	// lately has one for each consumer and its settings, also of the processes that have ended within a day.
+	lately []store.Reported
 	// Overview and Outbox are the state of the store and of its outbox.
 	Overview store.Overview
 	Outbox   store.OutboxState

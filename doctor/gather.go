@@ -58,6 +58,9 @@ func addressOf(config *pgx.ConnConfig) Address {
 
 func (f *Facts) fromStore(ctx context.Context, st Store) (err error) {
 	found := roles.Of(st)
+	if f.lately, err = triage.ReportsOf(ctx, found, "", store.ReportsDistinct); err != nil {
+		return err
+	}
 	if f.Reports, err = triage.ReportsOf(ctx, found, "", store.ReportsCurrent); err != nil {
 		return err
 	}

@@ -3,6 +3,8 @@ package outbox_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -117,4 +119,19 @@ func TestRelay_StopsWithItsPagesFinishedAndItsBucketsGivenBack(t *testing.T) {
 	b.run(nil)
 	b.append(text("a", "2"))
 	b.eventually(func() bool { return len(b.sink.payloads()) == 2 }, func() string { return fmt.Sprint(b.sink.payloads()) })
+}
+
+func TestRelay_WarnsOfMessagesThatAFormerOwnerMayHavePublishedDaysAgo(t *testing.T) {
+	t.Parallel()
+	for waited, warns := range map[string]bool{"1 hour": false, "2 days": true} {
+		b := setup(t)
+		b.append(text("a", "1"))
+		_, err := b.db.Pool.Exec(t.Context(), `UPDATE `+b.db.Schema+`.outbox SET at = at - $1::text::interval`, waited)
+		require.NoError(t, err)
+		var log strings.Builder
+		stop := b.run(func(c *outbox.RelayConfig) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+		b.published("1")
+		stop()
+		require.Equal(t, warns, strings.Contains(log.String(), "it may have published the first"), waited)
+	}
 }

@@ -21,6 +21,9 @@ func (w *worker) publish(ctx context.Context, messages []store.Outgoing) (parked
 	if len(messages) > 0 {
 		oldest = messages[0].Age
 	}
+	if w.cursor.Ahead < 0 {
+		w.session.warnOfLateCopies(ctx, oldest)
+	}
 	confirmed := 0
 	for len(pending) > 0 {
 		probe, err := w.session.outage.enter(ctx, w.lease.releasing)

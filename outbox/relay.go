@@ -140,6 +140,7 @@ type Relay struct {
 
 	restores       whole.Watch
 	warnedOfGrants atomic.Bool
+	warnedOfCopies atomic.Bool
 }
 
 // NewRelay returns a relay that publishes st through sink. The error names every invalid field of config.

@@ -38,3 +38,15 @@ func (r *Relay) holdsDelayed(ctx context.Context) (bool, error) {
 	state, err := r.restores.Held(ctx, r.roles)
 	return state.Open, err
 }
+
+// lateAfter is less than receivers usually keep their claims.
+const lateAfter = 24 * time.Hour
+
+// warnOfLateCopies is for a page that a former owner may have published. Nothing shows whether it has, once the broker has deleted it.
+func (r *Relay) warnOfLateCopies(ctx context.Context, waited time.Duration) {
+	if waited > lateAfter && !r.warnedOfCopies.Swap(true) {
+		r.config.Logger.WarnContext(ctx, "outbox: messages have waited for days; if a relay was killed then, it may have published the first of them",
+			"waited", waited.Round(time.Hour), "risk", "a receiver whose retention is shorter handles those again, unless the sink is Kafka's transactional one",
+			"next", "look in the receivers' books for what was published just before the outage")
+	}
+}

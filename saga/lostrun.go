@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/internal/restore/age"
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/sagas/handle"
@@ -58,7 +59,7 @@ func (e *effort) distrustedUntil(ctx context.Context) (time.Time, error) {
 			return own, err
 		}
 		state, err := e.restores.Read(ctx, e.roles)
-		return restore.Later(own, state.Until), err
+		return age.Cutoffs{Distrusted: own, Restore: state}.LostUntil(), err
 	})
 }
 

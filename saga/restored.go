@@ -84,7 +84,7 @@ func messagesOf(found store.Saga) dedup.ClaimID {
 // passOn lets the messages of an instance's steps say how old it is, if a restore makes that matter.
 func (e *effort) passOn(ctx context.Context) context.Context {
 	state, _ := e.restores.Read(ctx, e.roles) // without it, the relay dates them
-	if at := restore.Origin(ctx); state.Open || state.Doubts(at) {
+	if at := restore.Origin(ctx); state.Concerns(at) {
 		return restore.PassOn(ctx, at)
 	}
 	return ctx

@@ -197,7 +197,9 @@ func (s Standing) mayHaveForgotten(letter StoredLetter) bool {
 	case letter.Class == dedup.ClassKeyReused: // the key was claimed before the letter, and nothing says how long before
 		return !s.Forgotten.IsZero()
 	case letter.ClaimID.IsZero(): // a readable copy may have run at any time since the first failure
-		return s.Forgotten.After(letter.firstFailure())
+		first, retention := letter.firstFailure(), letter.Consumer.Retention
+		// Or before it. A sweeper keeps those claims only for one retention more.
+		return s.Forgotten.After(first) || time.Since(first) > retention && s.Forgotten.After(first.Add(-retention))
 	default: // the redrive of another letter has freed the claim, and has run
 		return s.Forgotten.After(letter.FirstAt)
 	}

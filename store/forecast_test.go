@@ -23,6 +23,8 @@ func TestProspect_NoLetterBecomesSafeByGrowingOld(t *testing.T) {
 	unread := letterOf(dedup.ClassInvalidKey, dedup.ClaimID{})
 	unreadAgain := unread
 	unreadAgain.Metadata, unreadAgain.FirstAt = unread.AsDeferred().Metadata, later.Add(time.Hour)
+	kept, young := unread, unread
+	kept.Consumer.Retention, young.Consumer.Retention = 24*time.Hour, time.Since(failed).Abs()+24*time.Hour
 
 	for name, c := range map[string]struct {
 		letter     store.StoredLetter
@@ -36,6 +38,9 @@ func TestProspect_NoLetterBecomesSafeByGrowingOld(t *testing.T) {
 		"a freed claim, swept beyond the letter":         {freed, later, store.TooOld},
 		"no key, swept up to before the letter":          {unread, earlier, store.NoKey},
 		"no key, swept beyond the letter":                {unread, later, store.TooOld},
+		"no key, swept into the retention before it":     {kept, earlier, store.TooOld},
+		"no key, and that retention is still kept":       {kept, failed.Add(-25 * time.Hour), store.NoKey},
+		"no key, and younger than the retention":         {young, earlier, store.NoKey},
 		"no key after a redrive, swept beyond the first": {unreadAgain, later, store.TooOld},
 		"the broker's last try, which could not be read": {letterOf(dedup.ClassExhausted, dedup.ClaimID{}), later, store.TooOld},
 	} {

@@ -132,7 +132,7 @@ func CheckRepeat(ctx context.Context, records RecordLister, asked Resolution) er
 	if errors.Is(err, ErrNoClaim) || err == nil && found.Record.LockVersion != asked.Seen {
 		return dedup.ErrLeaseLost
 	}
-	if err == nil && !(parked.IsRestored(found.Reason) && len(found.Calls) == 0) {
+	if err == nil && (len(found.Calls) > 0 || !parked.IsRestored(found.Reason)) {
 		_, err = found.Repeatable()
 	}
 	return err

@@ -110,7 +110,7 @@ func (c Case) effects() effects {
 }
 
 func (e effects) equal(other effects) bool {
-	e.ids, other.ids, e.batches = nil, nil, other.batches
+	e.ids, other.ids, e.made, other.made, e.batches = nil, nil, nil, nil, other.batches
 	if e.later == nil || other.later == nil {
 		e.later, other.later = nil, nil
 	}

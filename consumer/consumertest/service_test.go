@@ -36,6 +36,9 @@ var faultyServices = map[string]fault{
 	"gives its events random IDs": {"first delivery", "The handler gives its messages other IDs on each run", serving(func(ctx context.Context, _ pgx.Tx, o typedOrder) error {
 		return oncebox.Publish(ctx, "invoices", o, func(m *outbox.Message) { m.ID = rand.Text() })
 	})},
+	"gives its events random keys too": {"first delivery", "Make such keys with oncebox.StableID", serving(func(ctx context.Context, _ pgx.Tx, _ typedOrder) error {
+		return oncebox.Publish(ctx, "invoices", typedOrder{rand.Text()}, func(m *outbox.Message) { m.ID = rand.Text() })
+	})},
 	"starts its saga outside the transaction": {
 		"crash before COMMIT", "sagas started: 1", leaving("saga", func(context.Context) context.Context { return context.Background() }),
 	},

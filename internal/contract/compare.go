@@ -24,6 +24,8 @@ type Start struct {
 	Beside []string
 	// HasRun means that the consumer is known to have had a message, and Waiting that it has deferred ones.
 	HasRun, Waiting bool
+	// Restoring means that a restore of its store is under way.
+	Restoring bool
 	// Leaves are those of its types.
 	Leaves payload.Leaves
 }
@@ -58,7 +60,7 @@ func (c *Contract) Compare(now Start) (v Verdict) {
 	now.Accepts = now.Accepts || known
 	c = c.asSeenBy(now)
 	if err := c.findsClaims(now); err != nil {
-		v.object(now.Accepts || c.latest(now.hasKeysOf) != nil, "%w. Earlier messages would be handled again if they return", err)
+		v.object(now.Accepts || c.latest(now.hasKeysOf) != nil, "%w. Earlier messages would be handled again if they return. %s", err, now.harmOfRestore())
 	}
 	now.Accepts = now.Accepts || now.Lenient
 	c.comparePlace(&v, now)
@@ -74,6 +76,15 @@ func (c *Contract) Compare(now Start) (v Verdict) {
 		return Verdict{Warnings: append(v.Warnings, v.Refusals...)}
 	}
 	return v
+}
+
+// harmOfRestore says what a replay does across a change of keys, from which the IDs of events derive.
+func (s Start) harmOfRestore() string {
+	const harm = "events other IDs, which a receiver that goes by message ID or StableID takes for new ones"
+	if s.Restoring {
+		return "The restore that is under way replays those from between its backup and this change, and gives their " + harm
+	}
+	return "Take a backup once it runs, since a restore to before it gives " + harm
 }
 
 // asSeenBy returns the deployments that a start must agree with. It leaves out the types of a canary that has ended without a

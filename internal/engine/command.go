@@ -3,12 +3,14 @@ package engine
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/internal/money/partly"
+	"github.com/oncebox/oncebox/internal/restore/age"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/store"
 )
@@ -124,10 +126,10 @@ func (c *Core) RestoredUntil() time.Time { return c.restores.Known().Until }
 // no later than its message.
 func (c *Core) MayHaveBegun(ctx context.Context, sent time.Time) (bool, error) {
 	state, lineage := c.restores.Known(), c.lineage()
-	if state.Sign != "" || !state.Until.IsZero() && sent.Add(-ClockSkew).Before(state.Until) {
+	if state.Sign != "" || !state.Until.IsZero() && sent.Add(-age.Skew).Before(state.Until) {
 		return true, nil
 	}
-	if lineage != nil && len(lineage.Earlier) > 0 && (lineage.Until.IsZero() || sent.Add(-ClockSkew).Before(lineage.Until)) {
+	if lineage != nil && len(lineage.Earlier) > 0 && (lineage.Until.IsZero() || sent.Add(-age.Skew).Before(lineage.Until)) {
 		return true, nil
 	}
 	run, isLeased := ctx.Value(settlementKey{}).(*settlement)
@@ -138,7 +140,7 @@ func (c *Core) MayHaveBegun(ctx context.Context, sent time.Time) (bool, error) {
 		return true, nil
 	}
 	made, err := run.calls.Calls(ctx, run.lease.ClaimID)
-	return mayHaveEffect(made, run.lease.Generation), err
+	return slices.ContainsFunc(made, func(one store.MadeCall) bool { return !one.Fate().Harmless() }), err // in any generation
 }
 
 // Undoer is a *[Transactional] or a *[Leased].

@@ -40,7 +40,7 @@
 //	group.go      the keys of a group of cqrs handlers
 //	crashloop.go  messages that kill their process
 //	expiry.go     claims that may have been swept
-//	restore.go    claims that a restore may have lost
+//	restore.go    claims that a restore may have lost; package age decides for both
 //	redrive.go    copies of dead letters
 //	forestall.go  a compensation that overtakes its intent
 //	command.go    a saga's command that is refused, and what must wait for another message

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 )
 
 // ErrUnwanted is how an entrance says that a message is not for this consumer. The message is acked without a claim.
@@ -13,7 +14,7 @@ var ErrUnwanted = errors.New("message is not for this consumer")
 var (
 	ErrBusy         = errors.New("another delivery is working on this intent")
 	ErrKeyReused    = dedup.ErrKeyReused
-	ErrFailedBefore = errors.New("intent has already failed permanently")
+	ErrFailedBefore = errors.New(parked.FailedBefore)
 	ErrExpired      = errors.New("claim is past its retention: it is unknown whether this is new")
 	ErrUnresolved   = errors.New("outcome of this intent is unknown: it has to be reconciled")
 	ErrForeignKey   = errors.New("key belongs to another scope")

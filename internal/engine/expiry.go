@@ -7,11 +7,9 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/restore/age"
 	"github.com/oncebox/oncebox/store"
 )
-
-// ClockSkew is how far a broker's clock may be ahead of the database's.
-const ClockSkew = time.Minute
 
 // preventRerun uses the broker's timestamps to detect new claims that may have existed and been swept. Their
 // verdict becomes Expired; observe mode only reports that. For an event of a group it also checks the
@@ -59,18 +57,6 @@ func (l *Leased) forgotten(ctx context.Context, d *delivery) (bool, error) {
 	return err == nil && l.before(d.stamp, until), err
 }
 
-// forgottenBefore is forgotten for a lease that was just taken, and may have come with the store's answer.
-func (l *Leased) forgottenBefore(ctx context.Context, o *owned) (bool, error) {
-	switch came := o.lease.Cutoffs; {
-	case !came.Read || !l.hasCutoff(o.of):
-		return l.forgotten(ctx, o.of)
-	case l.config.Expired == dedup.NewGeneration:
-		return l.before(o.of.stamp, came.Distrusted), nil
-	default:
-		return l.before(o.of.stamp, came.Forgotten), nil
-	}
-}
-
 // hasCutoff reports whether the store has a cutoff with which the delivery can be compared.
 func (c *Core) hasCutoff(d *delivery) bool { return c.storedCutoff != nil && !d.stamp.IsZero() }
 
@@ -96,13 +82,13 @@ func (c *Core) maybeForgotten(d *delivery) bool {
 	if !c.hasCutoff(d) {
 		return false
 	}
-	last, age := c.horizon.Load(), time.Since(d.stamp)
+	last, old := c.horizon.Load(), time.Since(d.stamp)
 	switch {
 	case last == nil, c.before(d.stamp, last.until):
 		return true
-	case age >= c.config.Retention/2 && c.config.Expired != dedup.NewGeneration:
+	case old >= c.config.Retention/2 && c.config.Expired != dedup.NewGeneration:
 		return true
-	case age < freshAge:
+	case old < freshAge:
 		return time.Since(last.at) >= freshLasts
 	}
 	return time.Since(last.at) >= backlogLasts || last.stamp.Sub(d.stamp) >= freshAge // the latter when a replay begins
@@ -130,10 +116,9 @@ func (c *Core) MayHaveForgotten(ctx context.Context, since time.Time) (bool, err
 	return c.before(since, until), nil
 }
 
-// before reports whether the claim of a message with this stamp may have been swept. A very short retention
-// allows less clock skew, or every message would look old.
-func (c *Core) before(stamp, horizon time.Time) bool {
-	return !horizon.IsZero() && stamp.Before(horizon.Add(min(ClockSkew, c.config.Retention/2)))
+// before reports whether the claim of a message with this stamp may be from before a cutoff.
+func (c *Core) before(stamp, cutoff time.Time) bool {
+	return age.Cutoffs{Retention: c.config.Retention}.Covers(cutoff, stamp)
 }
 
 // remember handles a new record whose predecessor may have been swept. It calls the reconciler if there is

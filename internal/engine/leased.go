@@ -231,6 +231,7 @@ func (l *Leased) run(ctx context.Context, e *leasedDelivery, o *owned, fresh boo
 	var lost lostCalls
 	if err == nil {
 		lost, err = l.lostCallsOf(ctx, e, o)
+		e.repeatsLost = lost.repeated
 	}
 	if err != nil {
 		return l.settleFailure(ctx, e, o, dedup.NoEffect(err), evidenceOf(ctx, fresh))

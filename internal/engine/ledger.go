@@ -71,7 +71,19 @@ func (c calls) Open(ctx context.Context, call provider.Call) (key string, err er
 	}
 	key, err = c.store.OpenCall(ctx, c.lease, call)
 	failpoint.Hit(failpoint.ProviderKeyKept)
+	if err == nil && provider.Called(ctx, call.Provider, call.Step, call.Operation) && !provider.Unsettled(ctx) {
+		c.warnOfTwin(ctx, call)
+	}
 	return key, err
+}
+
+// warnOfTwin is for a call that its run has made before. If that has succeeded, this is no retry.
+func (c calls) warnOfTwin(ctx context.Context, call provider.Call) {
+	made, _ := c.Entry(ctx, call) // it only serves the warning
+	if made.Known == provider.Completed || made.Known == provider.Replayed {
+		c.of.LogFault(ctx, slog.LevelWarn, "handler repeats a call that has succeeded: the provider takes both for one",
+			"claim", c.lease.ClaimID.String(), "next", "if they are two, as two equal refunds, make the second by hand, and give each its own provider.WithStep")
+	}
 }
 
 var errOtherProvider = fmt.Errorf("an earlier run has called another provider, and this run has not repeated that: %w", provider.ErrParametersDiffer)

@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/rebuild"
+	"github.com/oncebox/oncebox/internal/restore/age"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -79,7 +80,7 @@ func sendersOf(of *rebuild.Lineage, all []*delivery) map[dedup.ClaimID]dedup.Cla
 func (c *Transactional) wasSent(ctx context.Context, of *rebuild.Lineage, d *delivery) (bool, error) {
 	claim := store.Claim{At: d.claim.At, Scope: d.claim.Scope}
 	stamp := d.firstStamp()
-	if !of.Until.IsZero() && stamp.After(of.Until.Add(ClockSkew)) {
+	if !of.Until.IsZero() && stamp.After(of.Until.Add(age.Skew)) {
 		return false, nil
 	}
 	old, unfinished := stamp.Before(of.Before), false
@@ -91,13 +92,13 @@ func (c *Transactional) wasSent(ctx context.Context, of *rebuild.Lineage, d *del
 		if err != nil || held != nil && held.Record.Status == dedup.Completed {
 			return true, err
 		}
-		skew := min(ClockSkew, cmp.Or(of.Retention, c.config.Retention)/2)
-		old = old || !forgotten.IsZero() && stamp.Before(forgotten.Add(skew))
+		old = old || age.Cutoffs{Retention: cmp.Or(of.Retention, c.config.Retention)}.Covers(forgotten, stamp)
 		unfinished = unfinished || held != nil // a dead letter, or a deferred message
+		isRebuild := i < len(of.Earlier)-1
 		if held == nil {
-			left = append(left, rebuild.Unfinished{Claim: claim.ID, Letters: c.unreadAt(name, i < len(of.Earlier)-1, d)})
+			left = append(left, rebuild.Unfinished{Claim: claim.ID, Letters: c.lettersAt(name, isRebuild, d, dedup.ClaimID{})})
 		} else if held.Record.Status == dedup.Failed {
-			left = append(left, rebuild.Unfinished{Claim: claim.ID})
+			left = append(left, rebuild.Unfinished{Claim: claim.ID, Own: c.lettersAt(name, isRebuild, d, claim.ID)})
 		}
 	}
 	if old && !unfinished && !stamp.IsZero() {
@@ -131,9 +132,10 @@ func (c *Transactional) leaveSigns(ctx context.Context, all []rebuild.Unfinished
 	return nil
 }
 
-// unreadAt returns [rebuild.Unfinished].Letters. If that consumer is a rebuild too, its letter may have the first timestamp.
-func (c *Core) unreadAt(consumer string, isRebuild bool, d *delivery) (ids [][16]byte) {
+// lettersAt returns the IDs of the dead letter that another consumer would make of a message. If that consumer is a rebuild too, its letter may have the first timestamp.
+func (c *Core) lettersAt(consumer string, isRebuild bool, d *delivery, claim dedup.ClaimID) (ids [][16]byte) {
 	letter := c.letterOf(d.message)
+	letter.ClaimID = claim
 	letter.Consumer, letter.Metadata = store.Consumer{Name: consumer}, maps.Clone(c.withFirstStamp(d, letter.Metadata))
 	if isRebuild {
 		ids = append(ids, letter.ID())

@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/restore/age"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -144,7 +145,7 @@ func (c *Core) observedUntil(ctx context.Context) time.Time {
 	defer cancel()
 	reports, err := c.roles.ReportFinder.FindReports(ctx, c.config.Name, store.ReportsCurrent)
 	for _, one := range reports {
-		if until := one.At.Add(2*reportEvery + ClockSkew); one.Consumer.Shadow && until.After(o.until) {
+		if until := one.At.Add(2*reportEvery + age.Skew); one.Consumer.Shadow && until.After(o.until) {
 			o.until = until
 		}
 	}

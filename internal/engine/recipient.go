@@ -182,7 +182,9 @@ func (l *Leased) handOver(ctx context.Context, e *leasedDelivery, claim store.Re
 	if err := l.settle(ctx, o, store.Ending{Class: dedup.ClassPermanent, Reason: parked.HandedOver}, nil); err != nil {
 		return errors.Join(err, l.release(ctx, o, store.Release{Repeatable: true, Reason: "could not be handed over"}))
 	}
-	l.LogFault(ctx, slog.LevelWarn, "handler takes over an intent that another handler has tried without effect", "claim", claim.ID.String(),
-		"next", renameAdvice)
+	if e.heldByOther {
+		l.LogFault(ctx, slog.LevelWarn, "handler takes over an intent that another handler has tried without effect", "claim", claim.ID.String(),
+			"next", renameAdvice)
+	}
 	return nil
 }

@@ -76,7 +76,7 @@ func (l *Leased) park(ctx context.Context, e *leasedDelivery, o *owned) Outcome 
 	if e.superseded {
 		reason = parked.Superseded
 	}
-	return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, unresolved(reason), nil)
+	return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, e.stillFinal(unresolved(reason)), nil)
 }
 
 // skipStale ends a superseded delivery that is known to have had no effect.
@@ -94,7 +94,7 @@ func (l *Leased) skipStale(ctx context.Context, e *leasedDelivery, o *owned) Out
 
 // abandon records that the outcome is unknown, and acks a message.
 func (l *Leased) abandon(ctx context.Context, e *leasedDelivery, o *owned, event Event) Outcome {
-	ending := store.Ending{Class: dedup.ClassIndeterminate, Reason: unresolved(e.unbooked).Error(), Entity: e.claim.Entity, Version: e.claim.Version}
+	ending := store.Ending{Class: dedup.ClassIndeterminate, Reason: e.stillFinal(unresolved(e.unbooked)).Error(), Entity: e.claim.Entity, Version: e.claim.Version}
 	if err := l.settle(ctx, o, ending, nil); err != nil {
 		return l.unavailable(ctx, e, l.classOf(err), err)
 	}
@@ -114,7 +114,7 @@ func (l *Leased) reconcile(ctx context.Context, e *leasedDelivery, o *owned, eve
 	found, write, err := l.askReconciler(ctx, e, o)
 	if err != nil {
 		event.Class = l.unlessSelfCancelled(ctx, e.delivery, l.classOf(err))
-		err = e.stillUnbooked(err)
+		err = e.stillFinal(e.stillUnbooked(err))
 		counted := event.Class != dedup.ClassInfrastructure && event.Class != dedup.ClassCanceled
 		if counted && last {
 			return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, err, nil)
@@ -130,6 +130,8 @@ func (l *Leased) reconcile(ctx context.Context, e *leasedDelivery, o *owned, eve
 		return l.park(ctx, e, o)
 	case e.superseded && found.verb == store.ResolveReopened:
 		return l.skipStale(ctx, e, o)
+	case found.verb == store.ResolveReopened && e.isCall() && e.wasFinal(): // it has no attempts to use up, and only a release makes new keys
+		return l.park(ctx, e, o)
 	case found.verb == store.ResolveReopened:
 		return l.run(ctx, e, o, true)
 	}

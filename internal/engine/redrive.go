@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/internal/erased"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/internal/restore/age"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/store"
@@ -177,7 +178,7 @@ func (c *Core) renewRedriven(d *delivery) {
 		at = d.from.Stamp
 	}
 	if sent := headers.ParseCopy(d.message.Metadata[headers.Redrive]).At; !sent.IsZero() {
-		at = sent.Add(min(ClockSkew, c.config.Retention/2)) // the cutoff is by the same clock: this cancels what before allows
+		at = sent.Add(age.Leeway(c.config.Retention)) // the cutoff is by the same clock: this cancels what before allows
 	}
 	if at.After(d.stamp) {
 		d.stamp = at

@@ -11,6 +11,7 @@ import (
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/internal/restore/age"
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
@@ -27,54 +28,41 @@ type restoreDoubt struct {
 	restored string
 	// cleared ends the reason of a failed run, if an operator has released the intent since. Its retry needs no second release.
 	cleared string
+	// repeatsLost means that an operator lets it repeat calls that a restore has lost.
+	repeatsLost bool
 }
 
-// youngAge is less than any restore takes.
-const youngAge = 10 * time.Second
+// times collects all that a delivery shows of its age, but for its record. Package age judges them.
+func (d *delivery) times(ctx context.Context) age.Times {
+	around := restore.Origin(ctx)
+	t := age.Times{Stamp: d.stamp, Key: d.key.At, Origin: around, Around: around, Replayable: d.isCall() || d.source == headers.NATS || d.source == headers.Kafka}
+	if due := d.due(); due != nil {
+		t.Deferred = due.At
+	}
+	if d.isCall() {
+		return t
+	}
+	t.Origin = restore.DateOf(d.message.Metadata)
+	if d.message.isRedriven() {
+		t.Failed = headers.ParseCopy(d.message.Metadata[headers.Redrive]).First
+	}
+	return t
+}
+
+// cutoffs returns those that need no reading.
+func (c *Core) cutoffs(restored whole.State) age.Cutoffs {
+	return age.Cutoffs{Now: time.Now(), Retention: c.config.Retention, Sweeps: c.storedCutoff != nil, Restore: restored}
+}
 
 // withOrigin passes the age of a delivery on to the sagas, calls and messages that its handler starts.
 func (c *Core) withOrigin(ctx context.Context, d *delivery) context.Context {
-	state := c.restores.Known()
-	if at := c.causedAt(ctx, d, state); !at.IsZero() && (state.Open || state.Doubts(at)) {
+	switch at, inHeaders := c.cutoffs(c.restores.Known()).Inherited(d.times(ctx)); {
+	case inHeaders:
 		return restore.PassOn(ctx, at)
-	}
-	if at := d.earliest(); !at.IsZero() {
+	case !at.IsZero():
 		return restore.WithOrigin(ctx, at)
 	}
 	return ctx
-}
-
-// causedAt returns the earliest time at which a delivery's first cause may have come into being. It is zero if the store was never restored.
-//
-// Only NATS and Kafka keep a message's timestamp in a replay. Elsewhere its sender sends it again, and it then looks new.
-func (c *Core) causedAt(ctx context.Context, d *delivery, state whole.State) time.Time {
-	if state.Until.IsZero() {
-		return time.Time{}
-	}
-	skew := min(ClockSkew, c.config.Retention/2)
-	stamped, shown := time.Now(), []time.Time{restore.Origin(ctx), d.key.At}
-	if due := d.due(); !d.stamp.IsZero() {
-		stamped = d.stamp
-	} else if due != nil {
-		stamped = due.At
-	}
-	arrived := stamped
-	if !d.stamp.IsZero() {
-		arrived = stamped.Add(-skew)
-	}
-	if !d.isCall() { // ctx may have the origin of another message of its batch
-		shown[0] = restore.DateOf(d.message.Metadata)
-		if first := headers.ParseCopy(d.message.Metadata[headers.Redrive]).First; !first.IsZero() && first.Before(arrived) {
-			arrived = first
-		}
-	}
-	if !d.stamp.IsZero() && (d.isCall() || d.source == headers.NATS || d.source == headers.Kafka) {
-		shown = append(shown, arrived)
-	}
-	if shown = slices.DeleteFunc(shown, time.Time.IsZero); len(shown) == 0 {
-		shown = append(shown, state.Ageless(stamped))
-	}
-	return slices.MinFunc(append(shown, arrived), time.Time.Compare)
 }
 
 // readRestores lets withOrigin know the last restore. If that fails, the delivery's messages have no origin, and the relay dates them.
@@ -84,14 +72,6 @@ func (c *Core) readRestores(ctx context.Context) { _, _ = c.restores.Held(ctx, c
 func (c *Core) awaitsReplay(due store.Due) bool {
 	state, _ := c.restores.Held(context.Background(), c.roles) // in an outage the delivery fails too
 	return state.Open && state.Doubts(due.At)
-}
-
-// earliest returns when the intent of a message may have begun, or zero if it is young or has no timestamp.
-func (d *delivery) earliest() time.Time {
-	if d.stamp.IsZero() || time.Since(d.stamp) < youngAge {
-		return time.Time{}
-	}
-	return d.stamp.Add(-ClockSkew)
 }
 
 // withOldestOrigin is withOrigin for a whole batch, whose handler may start a saga for any of its messages.
@@ -125,38 +105,59 @@ func (l *Leased) withLastingKey(ctx context.Context, e *leasedDelivery) (context
 
 // mayHaveRun reports whether the intent of a lease may have had runs that the store has swept or lost.
 func (l *Leased) mayHaveRun(ctx context.Context, e *leasedDelivery, o *owned) (bool, error) {
+	times := e.times(ctx)
+	times.Recorded = o.since.Add(-o.lease.Age)
+	if was := e.before; e.verdict == dedup.FailedBefore && was != nil && !was.Record.CompletedAt.IsZero() && was.Record.CompletedAt.Before(times.Recorded) {
+		times.Recorded = was.Record.CompletedAt
+	}
+	cutoffs, err := l.readCutoffs(ctx, o, times)
+	if err != nil || l.roles.Distrusting == nil {
+		return cutoffs.HasSwept(times), err
+	}
+	switch doubt := cutoffs.Doubt(times); doubt.Kind {
+	case age.Swept: // a call keeps its time, while a redrive renews that of a message
+		return !e.isCall() || !e.wasReleased(ErrExpired.Error(), " (released after its retention)"), nil
+	case age.Lost:
+		reason := parked.Restored(doubt.Until)
+		if e.wasReleased(reason, " (released after the restore of "+doubt.Until.UTC().Format(time.RFC3339Nano)+")") {
+			return false, nil
+		}
+		if e.restored = reason; doubt.Outlived {
+			e.restored += parked.Swept
+		}
+		return true, nil
+	}
+	return false, nil
+}
+
+// readCutoffs returns those of a lease that was just taken, and may have come with them. It reads only what the verdict needs.
+func (l *Leased) readCutoffs(ctx context.Context, o *owned, times age.Times) (cutoffs age.Cutoffs, err error) {
 	state, err := l.restores.Read(ctx, l.roles)
 	if err != nil {
-		return false, err
+		return cutoffs, err
 	}
-	old := state.Doubts(l.causedAt(ctx, e.delivery, state))
-	forgotten, err := l.forgottenBefore(ctx, o)
-	if err != nil || l.roles.Distrusting == nil || !forgotten && !old && l.hasCutoff(e.delivery) {
-		return forgotten, err
+	cutoffs = l.cutoffs(state)
+	came := o.lease.Cutoffs
+	switch {
+	case !l.hasCutoff(o.of):
+	case !came.Read:
+		cutoffs.Swept, err = l.storedCutoff(ctx, l.identity)
+	case l.config.Expired == dedup.NewGeneration:
+		cutoffs.Swept = came.Distrusted
+	default:
+		cutoffs.Swept = came.Forgotten
 	}
 	read := func(ctx context.Context) (time.Time, error) { return l.roles.Distrusting.Distrusted(ctx, l.identity) }
-	until := o.lease.Cutoffs.Distrusted
-	if !forgotten {
-		until, err = l.distrustCache.Read(ctx, read)
-	} else if !o.lease.Cutoffs.Read {
-		until, err = read(ctx)
+	switch {
+	case err != nil, l.roles.Distrusting == nil, !cutoffs.NeedsDistrusted(times):
+	case !cutoffs.HasSwept(times):
+		cutoffs.Distrusted, err = l.distrustCache.Read(ctx, read)
+	case came.Read:
+		cutoffs.Distrusted = came.Distrusted
+	default:
+		cutoffs.Distrusted, err = read(ctx)
 	}
-	until = restore.Later(until, state.Until)
-	distrusted := old || forgotten && l.before(e.stamp, until) || !forgotten && !until.IsZero() && e.beganBefore(ctx, o, until)
-	if err != nil {
-		return forgotten, err
-	}
-	if !distrusted { // a call keeps its time, while a redrive renews that of a message
-		return forgotten && (!e.isCall() || !e.wasReleased(ErrExpired.Error(), " (released after its retention)")), nil
-	}
-	reason, cleared := parked.Restored(until), " (released after the restore of "+until.UTC().Format(time.RFC3339Nano)+")"
-	if e.wasReleased(reason, cleared) {
-		return false, nil
-	}
-	if e.restored = reason; e.outlives(ctx, l.config.Retention) {
-		e.restored += parked.Swept
-	}
-	return true, nil
+	return cutoffs, err
 }
 
 // lostCallsOf asks the store only for a record that an operator has repeated.
@@ -169,21 +170,12 @@ func (l *Leased) lostCallsOf(ctx context.Context, e *leasedDelivery, o *owned) (
 		return lost, err
 	}
 	made, err := l.store.Calls(ctx, o.lease.ClaimID)
-	caused := l.causedAt(ctx, e.delivery, state)
+	caused := l.cutoffs(state).Caused(e.times(ctx))
 	lost.repeated = !mayHaveEffect(made, o.lease.Generation) && (len(made) == 0 || state.Doubts(caused))
 	if lost.mayExist, lost.since = lost.repeated || state.Doubts(caused), state.From; caused.Before(lost.since) { // in case the backup is older than it shows
 		lost.since = caused
 	}
 	return lost, err
-}
-
-// outlives reports whether an intent is known to be older than a retention.
-func (e *leasedDelivery) outlives(ctx context.Context, retention time.Duration) bool {
-	known := []time.Time{e.stamp, e.key.At, restore.Origin(ctx)}
-	if !e.isCall() {
-		known = append(known, restore.DateOf(e.message.Metadata))
-	}
-	return slices.ContainsFunc(known, func(at time.Time) bool { return !at.IsZero() && time.Since(at) > retention-min(ClockSkew, retention/2) })
 }
 
 // wasReleased reports whether an operator has released the intent since it was parked for the reason, and then sets e.cleared.
@@ -194,15 +186,6 @@ func (e *leasedDelivery) wasReleased(reason, cleared string) bool {
 		e.cleared = cleared
 	}
 	return released
-}
-
-// beganBefore reports whether an intent without a broker's timestamp is known to be older than until.
-func (e *leasedDelivery) beganBefore(ctx context.Context, o *owned, until time.Time) bool {
-	known := []time.Time{o.since.Add(-o.lease.Age), restore.Origin(ctx), e.key.At}
-	if e.verdict == dedup.FailedBefore && e.before != nil {
-		known = append(known, e.before.Record.CompletedAt)
-	}
-	return slices.ContainsFunc(known, func(at time.Time) bool { return !at.IsZero() && at.Before(until) })
 }
 
 // distrustsFinding reports whether a reconciler may have looked for the wrong reference. Each generation has its own, as has

@@ -70,6 +70,17 @@ func unresolved(reason string) error {
 	return ErrUnresolved
 }
 
+// wasFinal reports whether the last run has met an error that its provider repeats for the keys of this generation.
+func (e *leasedDelivery) wasFinal() bool { return e.before != nil && parked.IsFinal(e.before.Reason) }
+
+// stillFinal keeps a later reason from hiding that. The reason of a restore is compared as a whole, so it stays as it is.
+func (e *leasedDelivery) stillFinal(err error) error {
+	if !e.wasFinal() || e.restored != "" || parked.IsFinal(err.Error()) {
+		return err
+	}
+	return fmt.Errorf("%w; %s", err, provider.ErrFinalError.Error())
+}
+
 // stillUnbooked keeps a later failure from hiding that an earlier run has succeeded.
 func (e *leasedDelivery) stillUnbooked(err error) error {
 	if e.unbooked == "" || parked.IsUnbooked(err.Error()) {
@@ -114,7 +125,11 @@ func (l *Leased) settleFailure(ctx context.Context, e *leasedDelivery, o *owned,
 	case class == dedup.ClassInfrastructure:
 		event.Kind = EventUnavailable
 	}
-	released := l.release(ctx, o, store.Release{Repeatable: harmless, Counted: event.Class.Counted(), Reason: err.Error() + e.cleared})
+	release := store.Release{Repeatable: harmless, Counted: event.Class.Counted(), Reason: err.Error() + e.cleared}
+	if e.repeatsLost && dedup.HadNoEffect(err) && !seen.unsettled { // as a refund that has met its charge; a restore would hold it again
+		release.Repeatable, release.Reason = true, store.Repeated
+	}
+	released := l.release(ctx, o, release)
 	return l.retryLater(ctx, e.delivery, event, errors.Join(err, released))
 }
 

@@ -4,11 +4,9 @@ import (
 	"context"
 	"crypto/subtle"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
@@ -178,7 +176,7 @@ func (l *Leased) howToTake(ctx context.Context, e *leasedDelivery, held *store.H
 		return l.store.Renew, nil
 	case e.verdict == dedup.Retry && e.heldByOther && !l.identity.Shadow:
 		return l.howToTakeOver(ctx, e, held)
-	case e.verdict == dedup.Retry && !e.forestalls && strings.Contains(held.Reason, provider.ErrFinalError.Error()):
+	case e.verdict == dedup.Retry && !e.forestalls && parked.IsFinal(held.Reason):
 		return l.howToTakeReleased(ctx, e, held)
 	case e.verdict == dedup.Retry:
 		return l.store.Reclaim, nil

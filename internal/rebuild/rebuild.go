@@ -40,6 +40,8 @@ type Unfinished struct {
 	Claim dedup.ClaimID
 	// Letters are the IDs that its dead letter would have if the consumer could not read it. It has none if its claim has failed.
 	Letters [][16]byte
+	// Own are the IDs that its dead letter would have if its claim has failed.
+	Own [][16]byte
 }
 
 // SignOf returns the claim which shows that a rebuild has sent the events of a message. letter is one of its [Unfinished].Letters.

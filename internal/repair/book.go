@@ -19,6 +19,8 @@ type Book struct {
 	Letters
 	// Anyway is as in [Redrive].
 	Anyway bool
+	// Unknown also takes named letters whose records [MayFinish]. The command has no such flag, since it has [Reconcile].
+	Unknown bool
 }
 
 // Arguments implements [Action]. The command takes no Limit.
@@ -67,7 +69,8 @@ func (a Book) repeatRecord(ctx context.Context, st *roles.Store, order store.Let
 		return err
 	}
 	repeated := one.Record.Status == dedup.Processing && one.Record.Released && one.Reason == store.Repeated
-	if !parked.IsUnbooked(letter.Reason) || !repeated && !IsUnbooked(one) {
+	waits := parked.IsUnbooked(letter.Reason) && (repeated || IsUnbooked(one))
+	if !waits && (!a.Unknown || !MayFinish(one)) {
 		return notBookedError("it does not wait to be booked; see `" + Name(ShowLetter{}) + "`")
 	}
 	if _, err := MayRepeat(one); err != nil {
@@ -86,6 +89,14 @@ func (a Book) repeatRecord(ctx context.Context, st *roles.Store, order store.Let
 // IsUnbooked reports whether a record's handler has succeeded, and its writes are missing.
 func IsUnbooked(one store.RecordState) bool {
 	return one.Record.Unresolved(one.Now, 0) && parked.IsUnbooked(one.Reason)
+}
+
+// MayFinish reports whether a run with the same keys would settle a record whose outcome is unknown: it has a call in doubt or done, and the
+// provider still knows that.
+func MayFinish(one store.RecordState) bool {
+	_, err := MayRepeat(one)
+	calls := Resolve{Verb: store.ResolveFailed}.Denies(one)
+	return err == nil && one.Record.Unresolved(one.Now, 0) && calls.Succeeded+calls.Unanswered > 0 && !parked.IsFinal(one.Reason) && !parked.IsRestored(one.Reason)
 }
 
 // CanBook reports whether [Book] works on a store, which must be able to redrive.

@@ -63,7 +63,7 @@ func (l Letters) start(ctx context.Context, st *roles.Store, by Order, wanted fu
 	if err := cmp.Or(needRole(st.Repairs), needRole(st.Forecasting)); err != nil {
 		return nil, err
 	}
-	run = &LetterRun{store: st, seen: l.seen, sentAsNew: make(intentSet)}
+	run = &LetterRun{store: st, seen: l.seen, sentAsNew: make(intentSet), spared: make(map[string]time.Time)}
 	add := func(id [16]byte, expect store.Prospect, until time.Time) {
 		if l.Limit == 0 || run.Len() < l.Limit {
 			run.orders = append(run.orders, store.LetterOrder{Letter: id, Who: by.Who, Why: by.Why, Expect: expect, Until: until})
@@ -126,6 +126,7 @@ type LetterRun struct {
 
 	sentAsNew   intentSet
 	longestKept time.Duration
+	spared      map[string]time.Time // until when, by consumer
 }
 
 // LetterResult is what became of letters.

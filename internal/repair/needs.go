@@ -31,7 +31,7 @@ func ForNeed(need triage.Need) NeedAdvice {
 	}
 	return map[triage.Kind]NeedAdvice{
 		triage.UnknownOutcomes: {records(store.ChooseUnresolved), nil,
-			"A customer may have been charged. Providers remember a call only for a while."},
+			"A customer may have been charged. Providers remember a call only for a while. `oncebox reconcile --finish` finishes what their exports prove."},
 		triage.PaidUnbooked: {records(store.ChooseUnresolved), nil,
 			"The provider's export shows these payments. Make their handler's writes by hand, and then complete each record."},
 		triage.LateEffects: {ListLetters{triage.Selection{Consumer: name, Prospect: store.Undone}}, nil,

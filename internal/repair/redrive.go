@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/contract/note"
+	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
@@ -71,6 +74,11 @@ func (r *LetterRun) redrive(ctx context.Context, i int, order store.RedriveOrder
 	if err := r.prepareReaders(ctx); err != nil {
 		return err
 	}
+	if one.Letter.Class == dedup.ClassInvalidKey && !order.Dry {
+		if err := r.spareClaims(ctx, one.Letter.Consumer.Name); err != nil {
+			return err
+		}
+	}
 	order.KeptBefore = r.longestKept
 	kept, err := r.store.Repairs.Redrive(ctx, order)
 	if err != nil {
@@ -89,6 +97,18 @@ func (r *LetterRun) redrive(ctx context.Context, i int, order store.RedriveOrder
 		r.Result.Readers.add(ctx, one, order.Topic)
 	}
 	return nil
+}
+
+// spareClaims keeps a sweeper from a consumer until a message without a key has run. Its letter has kept the claims of which it may be a copy.
+func (r *LetterRun) spareClaims(ctx context.Context, consumer string) error {
+	const lasts = time.Hour
+	st := r.store.Lifecycle
+	if st == nil || time.Until(r.spared[consumer]) > lasts/2 {
+		return nil
+	}
+	r.spared[consumer] = time.Now().Add(lasts)
+	_, err := lifecycle.Change(ctx, st, func(s lifecycle.State) { s.Spare(consumer, r.spared[consumer]) }, st.SaveContract)
+	return note.UnlessUnprepared(err)
 }
 
 // An intent that has run as new soon looks as it did before, and would run once more for each of its letters.

@@ -3,6 +3,7 @@ package repair
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -34,6 +35,8 @@ type RestoreBegun struct {
 	Leased []string
 	// OutboxReset means that the outbox has come from another cluster, and was reset.
 	OutboxReset bool
+	// Again means that a restore was under way already.
+	Again bool
 	// Backup is where the services go back to.
 	Backup backup.Backup
 	// Next is due once the services have replayed the messages.
@@ -53,6 +56,11 @@ func (a BeginRestore) Plan(ctx context.Context, st *roles.Store) (begun RestoreB
 		return begun, err
 	}
 	begun.Backup.Before(a.Backup)
+	state, err := whole.Load(ctx, st)
+	if err != nil {
+		return begun, err
+	}
+	begun.Again = state.Open && !state.Shows(ctx, st)
 	overview, err := st.Watched.Overview(ctx)
 	for _, one := range overview.Consumers {
 		if leased[one.Name] && !one.Shadow {
@@ -129,6 +137,8 @@ type RestoreEnded struct {
 	SinceBackup time.Duration
 	// Left is what is still to be done before the end.
 	Left triage.RestoreLeft
+	// Unrewound are the consumers that have not started since it began. Only Do sets it.
+	Unrewound []string
 }
 
 // Replay says how far a consumer has come.
@@ -171,7 +181,7 @@ func (EndRestore) Plan(ctx context.Context, st *roles.Store) (RestoreEnded, erro
 	if !restore.From.IsZero() {
 		ended.SinceBackup = facts.Whole.Now.Sub(restore.From).Truncate(time.Hour) + 2*time.Hour
 	}
-	err = facts.FindStandings(ctx, st)
+	err = errors.Join(facts.FindStandings(ctx, st), facts.FindUnbooked(ctx, st))
 	ended.Replays, ended.Left = replaysIn(facts), facts.RestoreLeft()
 	return ended, err
 }
@@ -214,7 +224,7 @@ func (a EndRestore) Do(ctx context.Context, st *roles.Store) (RestoreEnded, erro
 	if err != nil {
 		return ended, err
 	}
-	if err := backup.Save(ctx, st.Contracts, backup.Backup{}); err != nil {
+	if ended.Unrewound, err = backup.End(ctx, st.Contracts); err != nil {
 		return ended, err
 	}
 	return ended, whole.End(ctx, st.Contracts, now)

@@ -14,6 +14,7 @@ import (
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
+	"github.com/oncebox/oncebox/internal/standing"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
@@ -80,6 +81,9 @@ func (a DecideRestoredSagas) Plan(ctx context.Context, st *roles.Store) (Restore
 		return plan, refusedWith(remarkf("answers may still be replayed: run `%v` first", EndRestore{}))
 	}
 	all, err := a.settledSagas(ctx, st, restore.Until)
+	if err == nil && len(all) > 0 && !a.TurnBack {
+		err = a.inEach(ctx, st, func(in *roles.Store) error { return checkMemory(ctx, in, cmp.Or(restore.From, restore.Until)) })
+	}
 	if err != nil {
 		return plan, err
 	}
@@ -166,6 +170,34 @@ func checkReceivers(ctx context.Context, st *roles.Store, restored time.Time) er
 			return refusedWith(remarkf("the receiver %q is being restored too, and may still replay commands of these sagas: end its restore first", name))
 		case known && !finished, hasDeferred, fact.Sagas.Commands && facts.Outbox.Oldest() > min(since, answerWithin):
 			return refusedWith(remarkf("%q may still have commands or answers of these sagas from before the restore: let it finish them first, see `%v`", name, ListConsumers{}))
+		}
+	}
+	return nil
+}
+
+// checkMemory refuses if a command that was sent since a time might run again: its receiver may have forgotten it, or the broker has lost its
+// answer, which alone tells under which key it has run.
+func checkMemory(ctx context.Context, st *roles.Store, since time.Time) error {
+	const decide = "look in the receivers' books, and decide each instance by itself"
+	facts, err := triage.Gather(ctx, st, store.ReportsCurrent)
+	if err != nil {
+		return err
+	}
+	for _, one := range facts.Whole.Consumers {
+		if facts.Standings[one.Name].Sagas.Commands && facts.Whole.Now.Sub(since) > one.Retention-time.Hour {
+			return refusedWith(remarkf("the backup is about as old as the retention of %q: %s", one.Name, decide))
+		}
+	}
+	for name, fact := range facts.Standings {
+		if !fact.Sagas.Answers || st.Auditing == nil {
+			continue
+		}
+		entries, err := st.Auditing.Trail(ctx, store.TrailQuery{Consumer: name}, 1000)
+		if err != nil {
+			return err
+		}
+		if fact.Loss.Exists() || slices.ContainsFunc(entries, func(one store.TrailEntry) bool { return one.Verb == standing.VerbAcknowledge && one.At.After(since) }) {
+			return refusedWith(remarkf("the broker has deleted answers that %q had not read: %s", name, decide))
 		}
 	}
 	return nil

@@ -33,12 +33,15 @@ func (f Facts) ofRestore() (needs []Need) {
 type RestoreLeft struct {
 	// Replaying are the consumers that are not known to have finished all from before the restore, and Untold those whose broker can't tell.
 	Replaying, Untold []string
-	// Holding are the consumers with records whose outcome is unknown.
-	Holding []string
+	// Holding are the consumers with records whose outcome is unknown, and Unbooked those where all of these are known to be paid.
+	Holding, Unbooked []string
+	// Sign says why the store seems to have gone back once more, or is empty.
+	Sign string
 }
 
-// RestoreLeft needs Whole, Restore and Standings.
+// RestoreLeft needs Whole, Restore, Standings and Unbooked.
 func (f Facts) RestoreLeft() (left RestoreLeft) {
+	left.Sign = f.Restore.Sign
 	for _, name := range slices.Sorted(maps.Keys(f.Standings)) {
 		switch fact := f.Standings[name]; {
 		case fact.At.IsZero(), fact.HasReplayed(f.Restore.Until):
@@ -50,8 +53,12 @@ func (f Facts) RestoreLeft() (left RestoreLeft) {
 		}
 	}
 	for _, one := range f.Whole.Consumers {
-		if one.Unresolved > 0 && !one.Shadow {
+		switch paid, _ := f.unbookedOf(one); {
+		case one.Unresolved == 0 || one.Shadow:
+		case paid < one.Unresolved:
 			left.Holding = append(left.Holding, one.Name)
+		default:
+			left.Unbooked = append(left.Unbooked, one.Name)
 		}
 	}
 	return left
@@ -60,10 +67,14 @@ func (f Facts) RestoreLeft() (left RestoreLeft) {
 // String names the next step.
 func (l RestoreLeft) String() string {
 	switch {
+	case l.Sign != "":
+		return "the database seems to have gone back once more, so stop the services, and begin again"
 	case len(l.Replaying) > 0:
-		return "now start or resume " + quoted(l.Replaying) + ", and wait for the replay"
+		return "now wait for the replay of " + quoted(l.Replaying) + ", which must have started since, and not be paused"
 	case len(l.Holding) > 0:
 		return "the replay is over, so now reconcile the payments of " + quoted(l.Holding)
+	case len(l.Unbooked) > 0:
+		return "the replay is over, so now book the payments of " + quoted(l.Unbooked) + " by hand, and complete their records"
 	case len(l.Untold) > 0:
 		return "end it once the senders of " + quoted(l.Untold) + " have sent again, and clients have stopped retrying"
 	}

@@ -126,3 +126,15 @@ func withSteps(needs []Need, letters []store.StoredLetter) []Need {
 	}
 	return needs
 }
+
+// InstanceOfCommand returns the instance whose command has an unknown outcome, or "" if no dead letter shows one. It may be in another database.
+func InstanceOfCommand(ctx context.Context, st *roles.Store, record store.RecordState) string {
+	if st.LetterLister == nil || !record.Record.Unresolved(record.Now, 0) {
+		return ""
+	}
+	letters, _ := st.LetterLister.ListLetters(ctx, store.LetterQuery{ClaimID: record.ClaimID}, 1) // a role may see only records
+	if len(letters) == 0 {
+		return ""
+	}
+	return InstanceOf(letters[0])
+}

@@ -24,14 +24,18 @@ func (f *Facts) FindUnbooked(ctx context.Context, st *roles.Store) error {
 
 func (f Facts) ofUnbooked() (needs []Need) {
 	for _, of := range f.Whole.Consumers {
-		var count int64
-		var since time.Time
-		for _, one := range f.Unbooked {
-			if one.Consumer.Name == of.Name && !of.Shadow {
-				count, since = count+1, earlier(since, one.CreatedAt)
-			}
-		}
+		count, since := f.unbookedOf(of)
 		needs = append(needs, PaidUnbooked.counted(of.Name, count, since)...)
 	}
 	return needs
+}
+
+// unbookedOf counts the payments of a consumer that are not booked, and returns when the first was claimed.
+func (f Facts) unbookedOf(of store.ConsumerState) (count int64, since time.Time) {
+	for _, one := range f.Unbooked {
+		if one.Consumer.Name == of.Name && !of.Shadow {
+			count, since = count+1, earlier(since, one.CreatedAt)
+		}
+	}
+	return count, since
 }

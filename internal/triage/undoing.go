@@ -80,16 +80,18 @@ func rulesOf(ctx context.Context, st store.Sagas, found store.Saga) (rules []ste
 // rolledBack is the step whose compensation is a definition's RolledBack.
 const rolledBack = "rolled-back"
 
+// StepList joins the names of steps, without the one that only stands for a definition's RolledBack.
+func StepList(steps []string) string {
+	return strings.Join(slices.DeleteFunc(slices.Clone(steps), func(one string) bool { return one == rolledBack }), ", ")
+}
+
 // String says it in a sentence, or is empty.
 func (u Undoing) String() string {
 	if u.Status == "" {
 		return ""
 	}
-	list := func(steps []string) string {
-		return strings.Join(slices.DeleteFunc(slices.Clone(steps), func(one string) bool { return one == rolledBack }), ", ")
-	}
-	text := "Its saga is " + string(u.Status) + ", and has undone " + cmp.Or(list(u.Undone), "nothing") + "."
-	if pending := list(u.Pending); pending != "" {
+	text := "Its saga is " + string(u.Status) + ", and has undone " + cmp.Or(StepList(u.Undone), "nothing") + "."
+	if pending := StepList(u.Pending); pending != "" {
 		text += " It will undo " + pending + "."
 	}
 	if slices.Contains(u.Undone, rolledBack) {
@@ -98,7 +100,7 @@ func (u Undoing) String() string {
 		text += " Its RolledBack is still to run."
 	}
 	if len(u.Kept) > 0 {
-		text += " It has no compensation for the event that has passed " + list(u.Kept) + "."
+		text += " It has no compensation for the event that has passed " + StepList(u.Kept) + "."
 	}
 	return text
 }

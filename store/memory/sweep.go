@@ -37,12 +37,17 @@ func (s *Store) Sweep(ctx context.Context, order store.SweepOrder) (store.Swept,
 
 // forgetUntil returns each consumer's new cutoff for deleting claims, and saves it unless the order is dry.
 func (s *Store) forgetUntil(order store.SweepOrder) map[rules.Name]time.Time {
-	now, w := s.clock.now(), s.watched
+	now, w, unread := s.clock.now(), s.watched, make(map[string]time.Time)
+	for _, one := range s.letters {
+		if one.Class == dedup.ClassInvalidKey {
+			unread[one.Consumer.Name] = rules.Latest(unread[one.Consumer.Name], one.LastAt)
+		}
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	until := make(map[rules.Name]time.Time, len(w.consumers))
 	for name, one := range w.consumers {
-		if until[name] = one.ForgetUnder(order, w.reports[name], now); !order.Dry {
+		if until[name] = one.WithUnread(unread[name.Name], now).ForgetUnder(order, w.reports[name], now); !order.Dry {
 			one.Forgotten = until[name]
 		}
 	}

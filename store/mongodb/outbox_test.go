@@ -282,3 +282,20 @@ func TestSweep_DeletesNothingByAServersClockAlone(t *testing.T) {
 		require.Equal(t, one.removed, done.Removed)
 	}
 }
+
+func TestSweep_KeepsTheClaimsThatAnUnreadLetterMayBeACopyOf(t *testing.T) {
+	t.Parallel()
+	b := replicaSet.bed(t)
+	sweep := func() int64 {
+		done, err := b.Sweep(t.Context(), store.SweepOrder{Part: store.SweepClaims, Rows: 10})
+		require.NoError(t, err)
+		return done.Removed
+	}
+	b.commit("1")
+	b.Advance(billing.Retention * 3 / 4)
+	require.NoError(t, b.Quarantine(t.Context(), store.DeadLetter{Consumer: billing, Class: dedup.ClassInvalidKey, MessageID: "m-1"}))
+	b.Advance(billing.Retention * 3 / 4)
+	require.Zero(t, sweep())
+	b.Advance(billing.Retention * 3 / 8)
+	require.EqualValues(t, 1, sweep())
+}

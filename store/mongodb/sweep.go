@@ -127,7 +127,11 @@ func (w *sweep) forget(ctx context.Context) (consumers []rules.Consumer, reports
 		return nil, nil, err
 	}
 	for i, one := range consumers {
-		until := one.ForgetUnder(w.order, reports, w.now)
+		unread, err := w.lastUnread(ctx, one.Consumer)
+		if err != nil {
+			return nil, nil, err
+		}
+		until := one.WithUnread(unread, w.now).ForgetUnder(w.order, reports, w.now)
 		if !w.order.Dry && until.After(one.Forgotten) {
 			same := consumerID(one.Consumer)
 			same["retention"] = one.Retention
@@ -145,6 +149,16 @@ func (w *sweep) forget(ctx context.Context) (consumers []rules.Consumer, reports
 		}
 	}
 	return consumers, reports, nil
+}
+
+// lastUnread returns when a letter without a key was last stored within the retention, or zero.
+func (w *sweep) lastUnread(ctx context.Context, of store.Consumer) (time.Time, error) {
+	recent := m{"consumer": of.Name, "last_at": m{"$gt": instantOf(w.now.Add(-of.Retention))}, "class": dedup.ClassInvalidKey}
+	found, err := findOne[letterDoc](ctx, w.c.letters, recent, options.FindOne().SetSort(by("-last_at")).SetProjection(m{"last_at": 1}))
+	if found == nil {
+		return time.Time{}, err
+	}
+	return found.LastAt.time(), err
 }
 
 // inChunks gives remove the documents that match, some at a time, until the chunk is full. It returns how many it has

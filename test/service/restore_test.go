@@ -209,6 +209,26 @@ func TestRestore_HoldsTheRetriesOfTheBackup(t *testing.T) {
 	s.await("billing claimed", 1)
 }
 
+func TestRestore_ToBeforeAChangeOfKeysSaysThatEventsGetOtherIDs(t *testing.T) {
+	b := setup(t)
+	deploy := func(rekeyed bool) *shop[pgx.Tx] {
+		s := b.shop()
+		if rekeyed {
+			oncebox.Describe(s.Service, oncebox.Type[OrderPlaced]{Key: func(o OrderPlaced) string { return "shop/" + o.OrderID }})
+		}
+		oncebox.Handle(s.Service, "billing", "orders", notePlaced)
+		return s
+	}
+	s := deploy(false)
+	s.start()
+	send(s, "orders", OrderPlaced{"o1", 1})
+	s.await("billing claimed", 1)
+	require.NoError(t, s.stop())
+	require.ErrorContains(t, deploy(true).try(), "Take a backup once it runs")
+	s.beginRestore()
+	require.ErrorContains(t, deploy(true).try(), "The restore that is under way replays")
+}
+
 const goneBackLine = "the database seems to have gone back"
 
 func TestRestore_ThatNobodyHasBegunIsNoticedByTheBrokersPosition(t *testing.T) {

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,9 +10,11 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/money/reconciled"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/text/mask"
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -139,9 +142,13 @@ func listRecordsCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		found, err := reconciled.Load(ctx, s.Roles())
+		if err != nil {
+			return err
+		}
 		views, rows := []recordView{}, cli.Table{{"CLAIM", "CONSUMER", "STATE", "VERSION", "ATTEMPTS", "CREATED", "LEASE UNTIL", "ENDED", "CALLS", "SAGA"}}
 		for _, one := range listed {
-			view := viewOfRecord(one)
+			view := fullViewOf(ctx, s, one, found)
 			views = append(views, view)
 			rows = append(rows, []any{view.Claim, view.Consumer, view.state(), view.Version, view.Attempts, view.CreatedAt, view.LeaseUntil, view.EndedAt, len(view.Calls), view.Saga})
 		}
@@ -167,12 +174,22 @@ func showRecordCommand() *cobra.Command {
 		if err != nil {
 			return of.Explain(ctx, s, args, err)
 		}
-		view := viewOfRecord(one)
+		found, err := reconciled.Load(ctx, s.Roles())
+		if err != nil {
+			return err
+		}
+		view := fullViewOf(ctx, s, one, found)
 		if one.Record.Status != dedup.Completed { // else it is why an earlier run had failed
 			view.Reason = one.Reason
 		}
-		if repair.IsUnbooked(one) && repair.CanBook(s.Roles()) {
+		switch {
+		case repair.IsUnbooked(one) && repair.CanBook(s.Roles()):
 			s.Note("if its message is a dead letter, fix the cause and run `%s`", s.Here(repair.Line(repair.Book{})))
+		case found.IsPaid(one):
+			s.Note("an export has shown its payment, and `oncebox reconcile --finish --dry-run` names that: book it by hand, then complete this record")
+		case repair.MayFinish(one):
+			s.Note("the provider still knows its keys, so its handler can finish it: `%s --export FILE`",
+				s.Here(repair.Line(repair.Reconcile{Provider: one.Calls[len(one.Calls)-1].Provider, Finish: true})))
 		}
 		calls := cli.Table{{"PROVIDER", "STEP", "OPERATION", "GENERATION", "OUTCOME", "TIMES", "FIRST", "REFERENCE", "AMOUNT"}}
 		if keys {
@@ -194,10 +211,20 @@ func showRecordCommand() *cobra.Command {
 		return s.Print(view, cli.Table{
 			{"FIELD", "VALUE"},
 			{"claim", view.Claim}, {"consumer", view.Consumer}, {"state", view.state()}, {"version", view.Version},
-			{"generation", view.Generation}, {"attempts", view.Attempts}, {"reason", view.Reason},
+			{"generation", view.Generation}, {"attempts", view.Attempts}, {"reason", view.Reason}, {"saga", view.Saga},
 			{"created", view.CreatedAt}, {"lease until", view.LeaseUntil}, {"ended", view.EndedAt}, {"expires", view.ExpiresAt},
 		}, "", "calls to providers", calls)
 	})
+}
+
+// fullViewOf adds what is known of a record outside it.
+func fullViewOf(ctx context.Context, s *cli.Session, one store.RecordState, found reconciled.Findings) recordView {
+	view := viewOfRecord(one)
+	view.Saga = cmp.Or(view.Saga, triage.InstanceOfCommand(ctx, s.Roles(), one))
+	if found.IsPaid(one) {
+		view.Note = "paid, not booked"
+	}
+	return view
 }
 
 func findRecord(ctx context.Context, st store.Repairs, id dedup.ClaimID) (store.RecordState, error) {

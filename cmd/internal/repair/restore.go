@@ -3,6 +3,7 @@ package repair
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -55,6 +56,9 @@ func beginRestoreCommand() *cobra.Command {
 		}
 		if err == nil && !begun.Backup.Sure {
 			s.Note("nothing shows that this database was restored: if services have run on it since, say with --backup when it lost its writes")
+		}
+		if begun.Again {
+			s.Note("a restore is under way already: this also holds the payments since it began, and released ones once more")
 		}
 		if begun.OutboxReset {
 			s.Note("the outbox has come from another cluster, and is reset")
@@ -115,6 +119,12 @@ func endRestoreCommand() *cobra.Command {
 			s.Note("%v%s", ended.Left, nextInRestore(s, ended))
 			return s.Print(view, rows, fmt.Sprintf("the restore of %v would end; %s", view.Began, cli.Agreeing(int(view.Delayed), "delayed message is held", "delayed messages are held")))
 		}
+		if len(ended.Unrewound) > 0 {
+			s.Note("%s did not replay yet. Start the services within three days: they still rewind, and you reconcile then", strings.Join(ended.Unrewound, ", "))
+		}
+		if ended.Left.Sign != "" {
+			s.Note("this has also declared that the database has not gone back again, although %s", ended.Left.Sign)
+		}
 		return s.Print(view, fmt.Sprintf("the restore of %v has ended; `oncebox stuck` lists what waits for your decision", view.Began))
 	})
 }
@@ -122,11 +132,15 @@ func endRestoreCommand() *cobra.Command {
 // nextInRestore returns the command for the next step, after a colon, or "".
 func nextInRestore(s *cli.Session, ended repair.RestoreEnded) string {
 	switch left := ended.Left; {
+	case left.Sign != "":
+		return ": " + s.Here(repair.Line(repair.BeginRestore{})) + ` --why "restored"`
 	case len(left.Replaying) > 0:
 		return ""
 	case len(left.Holding) > 0:
 		next := repair.Reconcile{Provider: "NAME", Finish: true, Since: ended.SinceBackup, Release: left.Holding}
 		return ": " + s.Here(repair.Line(next)) + ` --export FILE --until TIME --why "restored"`
+	case len(left.Unbooked) > 0:
+		return ": " + s.Here(repair.Line(repair.ListRecords{}))
 	}
 	return ": " + s.Here(repair.Line(repair.EndRestore{})) + ` --why "replayed"`
 }

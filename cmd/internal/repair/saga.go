@@ -5,13 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
 )
@@ -265,7 +265,7 @@ func printSaga(s *cli.Session, choices saga.Choices, unknown error, log []store.
 	parts := []any{cli.Table{
 		{"FIELD", "VALUE"},
 		{"instance", view.Instance}, {"saga", view.Saga}, {"version", view.Version}, {"status", view.Status}, {"step", view.at()},
-		{"attempts", view.Attempts}, {"reason", view.Reason}, {"done", strings.Join(view.Done, ", ")},
+		{"attempts", view.Attempts}, {"reason", view.Reason}, {"done", triage.StepList(view.Done)},
 		{"revision", view.Revision}, {"started", view.CreatedAt}, {"changed", view.ChangedAt}, {"ended", view.EndedAt},
 	}, "", happened}
 	switch {

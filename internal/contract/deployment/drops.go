@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/lifecycle"
@@ -27,13 +28,19 @@ type drops struct {
 	reading sync.Mutex           // guards newest, and is held while the trail is read
 	newest  map[string]time.Time // of the entries that were read, by consumer
 	ids     sync.Map             // has the [16]byte of each dropped claim, and of each dropped letter without one
+	// spared has the letters of dropped claims that nobody has dropped. The drop was then of another message with that key.
+	spared sync.Map
 }
 
 // WasDropped reports whether an operator has dropped or erased a message at an earlier consumer of this rebuild.
 func (c *Consumer) WasDropped(left rebuild.Unfinished) bool {
-	return slices.ContainsFunc(append([][16]byte{left.Claim}, left.Letters...), func(id [16]byte) bool {
-		_, dropped := c.drops.ids.Load(id)
-		return dropped
+	return hasAny(&c.drops.ids, left.Letters...) || hasAny(&c.drops.ids, left.Claim) && !hasAny(&c.drops.spared, left.Own...)
+}
+
+func hasAny(set *sync.Map, ids ...[16]byte) bool {
+	return slices.ContainsFunc(ids, func(id [16]byte) bool {
+		_, has := set.Load(id)
+		return has
 	})
 }
 
@@ -86,15 +93,43 @@ func (c *Consumer) readDrops(ctx context.Context, st *roles.Store, of *rebuild.L
 			return err
 		}
 		isRetiredMeanwhile := c.outset != nil && !earlier.Retired.Before(c.outset.Decided)
+		if err := d.spareLetters(ctx, st, name, entries); err != nil {
+			return note.UnlessUnprepared(err)
+		}
 		for _, one := range entries {
 			if !isRetiredMeanwhile || one.At.Before(earlier.Retired) {
 				d.enter(one)
+			} else {
+				d.spared.Store(one.Letter, true)
 			}
 		}
 		if d.newest == nil {
 			d.newest = make(map[string]time.Time)
 		}
 		d.newest[name] = entries[len(entries)-1].At
+	}
+	return nil
+}
+
+// spareLetters notes the letters that are left of the claims which the entries newly drop.
+func (d *drops) spareLetters(ctx context.Context, st *roles.Store, consumer string, entries []store.TrailEntry) error {
+	claims := make(map[dedup.ClaimID]bool)
+	for _, one := range entries {
+		if one.Verb == store.VerbDrop && !one.ClaimID.IsZero() && !hasAny(&d.ids, one.ClaimID) {
+			claims[one.ClaimID] = true
+		}
+	}
+	for which := (store.LetterQuery{Consumer: consumer}); len(claims) > 0 && st.LetterLister != nil; {
+		page, err := st.LetterLister.ListLetters(ctx, which, trailPage)
+		for _, one := range page {
+			if claims[one.ClaimID] {
+				d.spared.Store(one.ID, true)
+			}
+		}
+		if err != nil || len(page) < trailPage {
+			return err
+		}
+		which.Before, which.BeforeID = page[trailPage-1].LastAt, page[trailPage-1].ID
 	}
 	return nil
 }
@@ -108,6 +143,7 @@ func (d *drops) enter(one store.TrailEntry) {
 	case store.VerbReveal:
 	case store.VerbDrop:
 		d.ids.Store(id, true)
+		d.spared.Delete(one.Letter)
 	default: // it may run again, as after a redrive
 		d.ids.Delete(id)
 	}

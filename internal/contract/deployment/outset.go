@@ -166,7 +166,7 @@ func (r *Deployment) decideOutset(ctx context.Context, all contracts, d *Consume
 		made.From = now
 	}
 	made.Position, err = log.Position(ctx, d.Terms.Group, made.Topic, asked.StartAt)
-	if errors.Is(err, horizon.ErrHasPosition) && !r.replay.until.IsZero() && !d.SharesGroup { // from after the backup, and it is about to be rewound
+	if errors.Is(err, horizon.ErrHasPosition) && r.replay.isOpen && !r.replay.until.IsZero() && !d.SharesGroup { // from after the backup, and it is about to be rewound
 		err = nil
 	}
 	keeps := errors.Is(err, horizon.ErrHasPosition)

@@ -106,7 +106,7 @@ func (r *Deployment) KeepPositions(ctx context.Context) {
 			if one.Outset.Rebuilds != "" && !caughtUp[one] {
 				caughtUp[one] = one.tellProgress(ctx, fact)
 			}
-			if !r.replay.until.IsZero() && !replayed[one] {
+			if r.replay.isOpen && !r.replay.until.IsZero() && !replayed[one] {
 				replayed[one] = r.tellReplayed(ctx, one, fact)
 			}
 		}

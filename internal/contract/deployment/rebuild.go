@@ -54,6 +54,9 @@ func (r *Deployment) planRebuild(ctx context.Context, all contracts, d *Consumer
 				"Configure KeysMayChange: it then publishes for all messages from now on, even if the other does too", mistake.Consumer(name))
 		}
 		made.Lineage.Before = made.Decided
+		if r.replay.isOpen { // the earlier one has published only up to the backup
+			made.Lineage.Before = cmp.Or(r.replay.from, made.Decided)
+		}
 	} else if made.Sender = name; d.Outset.Republish {
 		made.Sender = ""
 	} else if began := all.outsets[name]; began != nil {

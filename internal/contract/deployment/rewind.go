@@ -22,23 +22,25 @@ const (
 	// rewindLease is how long a process has for one try, and membersGoWithin how long a broker may count killed ones as members.
 	rewindLease, membersGoWithin = 30 * time.Second, 75 * time.Second
 	rewindEvery                  = 500 * time.Millisecond
+	// rewindWithin is for how long after the end a consumer that has not started since is still rewound.
+	rewindWithin = 3 * 24 * time.Hour
 )
 
-// replay is a restore that is under way, and whose backup is noted.
+// replay is a restore whose backup is noted. It is under way, or has ended too early.
 type replay struct {
-	until time.Time // zero for none
+	from, until time.Time // zero for none
 	// isOpen also holds for a restore that an earlier release has begun.
 	isOpen bool
 }
 
 func replayIn(all contracts) (found replay, err error) {
 	state, err := whole.Find(all.records)
-	if err != nil || !state.Open {
+	if err != nil || !state.Open && time.Since(state.Ended) > rewindWithin {
 		return found, err
 	}
 	noted, _, err := backup.Record.Find(all.records)
-	if found.isOpen = true; noted.For.Equal(state.Until) {
-		found.until = state.Until
+	if found.isOpen = state.Open; noted.For.Equal(state.Until) {
+		found.from, found.until = state.From, state.Until
 	}
 	return found, err
 }
@@ -51,6 +53,9 @@ func (r *Deployment) rewindAll(ctx context.Context, connection any) error {
 	}
 	var wrong []error
 	for _, one := range r.Consumers {
+		if one.SharesGroup && !r.replay.isOpen {
+			continue
+		}
 		if one.SharesGroup {
 			one.Logger.WarnContext(ctx, "consumer is not rewound for the restore, since other databases have its group", "consumer", one.Name,
 				"next", "stop their services, and rewind the group yourself")
@@ -97,11 +102,11 @@ func (r *Deployment) takePlace(ctx context.Context, c *Consumer, process string)
 	}
 	_, _, err = backup.Record.Change(ctx, r.Store.Contracts, func(noted *backup.Backup) error {
 		var isKnown bool
-		if place, isKnown = noted.Places[c.Name]; !noted.For.Equal(r.replay.until) { // the restore has ended meanwhile
+		if place, isKnown = noted.Places[c.Name]; !noted.For.Equal(r.replay.until) || !isKnown && !r.replay.isOpen { // the restore has ended
 			place = backup.Place{Rewound: true, To: c.Position}
 			return nil
 		}
-		if !isKnown || place.FromOutset || place.Topic != "" && place.Topic != c.Terms.Topic {
+		if !isKnown || place.FromOutset || c.passesOutset(place) || place.Topic != "" && place.Topic != c.Terms.Topic {
 			place = backup.Place{Topic: c.Terms.Topic, To: c.startPoint(), By: place.By, Until: place.Until}
 		}
 		if !place.Rewound && (place.By == process || now.After(place.Until)) {
@@ -114,6 +119,12 @@ func (r *Deployment) takePlace(ctx context.Context, c *Consumer, process string)
 		return nil
 	})
 	return place, err
+}
+
+// passesOutset reports whether the margin of a place reaches back to before the consumer's StartNow.
+func (c *Consumer) passesOutset(place backup.Place) bool {
+	beganNow := c.outset != nil && c.Skips.IsZero() && (c.Position.Offsets != nil || !c.Position.Time.IsZero())
+	return beganNow && !place.Rewound && !place.To.Time.IsZero() && place.To.Time.Before(c.outset.Decided)
 }
 
 // startPoint is where a consumer was to begin.

@@ -16,6 +16,7 @@ import (
 	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/store"
 )
@@ -27,6 +28,8 @@ func (r *Deployment) compare(ctx context.Context, all contracts, d *Consumer, no
 	began, err := all.readingOf(ctx, r.Store, name)
 	start := contract.Start{Terms: d.Terms, At: now, Lenient: d.rules(began) == contract.Lenient, Accepts: d.KeysMayChange, Beside: d.Beside, Leaves: d.Leaves}
 	_, start.HasRun = all.reports[name]
+	restored, _ := whole.Find(all.records) // Begin reports a damaged record
+	start.Restoring = restored.Open
 	if reader := r.Store.DeferralReader; reader != nil && err == nil && own.Last() != nil && !own.IsLast(d.Terms) {
 		var deferrals []store.Deferrals
 		deferrals, err = reader.Deferrals(ctx)

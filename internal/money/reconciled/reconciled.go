@@ -79,7 +79,7 @@ func Change(ctx context.Context, st *roles.Store, entry store.TrailEntry, edit f
 	if st.Contracts == nil {
 		return nil
 	}
-	var in store.Contracts = st.Contracts
+	in := st.Contracts
 	if st.Lifecycle != nil && entry.Verb != "" {
 		in = audited{st.Lifecycle, entry}
 	}

@@ -32,7 +32,7 @@ func hasArrived(differences []Difference) bool {
 // finish decides an unresolved record of which [hasArrived] holds. known means that the provider still knows its keys, and proven that the
 // export shows all of it as paid.
 func (r *reconciliation) finish(ctx context.Context, one store.RecordState, differences []Difference, known, proven bool) error {
-	repeats := known && !parked.IsSuperseded(one.Reason) && !strings.Contains(one.Reason, provider.ErrFinalError.Error())
+	repeats := known && !parked.IsSuperseded(one.Reason) && !parked.IsFinal(one.Reason)
 	if repeats {
 		var err error
 		if repeats, err = r.comesAgain(ctx, one); err != nil {
@@ -47,6 +47,22 @@ func (r *reconciliation) finish(ctx context.Context, one store.RecordState, diff
 		differences = renamed(differences, Unbooked)
 	}
 	return r.resolve(ctx, one, "", differences)
+}
+
+// finishRefunded finishes the payments whose refunds other records have made. Those wait for them.
+func (r *reconciliation) finishRefunded(ctx context.Context) (err error) {
+	for _, one := range r.refunded {
+		one.found = slices.DeleteFunc(slices.Clone(one.Calls), func(made store.MadeCall) bool { return !r.hasRows(made) })
+		if r.wasUndoneByUs(one) {
+			err = r.finish(ctx, one.RecordState, one.differences, isKnownToProvider(one.RecordState), true)
+		} else {
+			err = r.resolve(ctx, one.RecordState, "", one.differences)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // renamed gives each call one verdict.
@@ -72,7 +88,7 @@ func (r *reconciliation) wasKnownToProvider(one *held) bool {
 			window = new(profile.Window - profile.Margin)
 		}
 	}
-	return window != nil && one.Now.Add(timeToRun).Sub(state.From) < *window && parked.RestoredUntil(one.Reason).Equal(state.Until) &&
+	return window != nil && one.Now.Add(timeToRun).Sub(state.From) < *window && !parked.RestoredUntil(one.Reason).Before(state.From) &&
 		!strings.Contains(one.Reason, parked.Swept) &&
 		!slices.ContainsFunc(one.found, func(lost store.MadeCall) bool { return lost.Generation != one.Record.Generation })
 }

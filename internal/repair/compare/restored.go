@@ -146,6 +146,9 @@ func (r *reconciliation) decideHeld(ctx context.Context) error {
 	for _, one := range all {
 		r.search(one)
 	}
+	if err := r.finishRefunded(ctx); err != nil {
+		return err
+	}
 	if err := r.turnBackRefunded(ctx); err != nil || len(all)+len(r.order.Release) == 0 {
 		return err
 	}
@@ -281,7 +284,7 @@ func (r *reconciliation) mayBeHidden(one *held, left unexplained) string {
 	switch {
 	case !slices.Contains(r.order.Release, one.Consumer.Name):
 		return fmt.Sprintf("--release does not name their consumer, %q", one.Consumer.Name)
-	case !r.order.HasSince:
+	case !r.order.HasSince, r.order.Finish && !r.restored.state.From.IsZero() && r.Since.After(r.restored.state.From):
 		return "--since must say how far back the export reaches, which is to before the backup"
 	case !r.Sure || r.Until.Before(r.restored.until):
 		return "--until must say that the export reaches " + r.restored.until.Add(time.Second).Format(time.RFC3339)

@@ -65,6 +65,8 @@ type reconciliation struct {
 	restored restoration
 	// unbooked are the records that are paid, and that can't be finished.
 	unbooked []store.RecordState
+	// refunded are the unresolved records whose payment was refunded, perhaps by a record that is still to be compared.
+	refunded []*held
 }
 
 // Run compares the records of a store, which needs the roles RecordLister and Resolver. An export serves one run at a time.
@@ -123,6 +125,10 @@ func (r *reconciliation) compare(ctx context.Context, one store.RecordState) err
 	differences, proven := r.Compare(one)
 	if r.order.Finish && one.Record.Unresolved(one.Now, 0) && hasArrived(differences) {
 		return r.finish(ctx, one, differences, isKnownToProvider(one), proven)
+	}
+	if r.order.Finish && one.Record.Unresolved(one.Now, 0) && len(differences) == 1 && differences[0].What == Reversed {
+		r.refunded = append(r.refunded, &held{RecordState: one, differences: differences})
+		return nil
 	}
 	if proven && !r.order.Finish {
 		return r.resolve(ctx, one, store.ResolveCompleted, differences)

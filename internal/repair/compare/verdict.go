@@ -34,8 +34,9 @@ func Verdicts() []Verdict {
 // Invariant: but for [Lacking], it never advises releasing a record or paying again. A missing row does not prove that nothing happened.
 func (v Verdict) Advice() string {
 	return map[Verdict]string{
-		Unrecorded: "took effect at the provider, but is not completed here. Book it, and do not release the record; --apply completes those that the export proves",
-		Repeated:   "one call has several effects at the provider. Check each; refund one only if it is a second payment that has not been refunded yet",
+		Unrecorded: "took effect at the provider, but is not completed here. --finish has its handler book it. --apply completes those that the export proves, " +
+			"and runs no handler: you book them, and a saga gets no result to refund. Do not release the record",
+		Repeated: "one call has several effects at the provider. Check each; refund one only if it is a second payment that has not been refunded yet",
 		Unequal: "has another amount or currency at the provider than the handler has stated. It may be captured in part, or the export may lack a part. " +
 			"Check with the provider, and book what has moved; do not pay again",
 		Unchecked: "states an amount that the export can't confirm, so --apply leaves it. Take an export with the amount, or give --ignore-amounts",
@@ -46,11 +47,12 @@ func (v Verdict) Advice() string {
 		Missing: "confirmed by the provider before --until, and not in the export. Its handler may not send the reference, or the export may begin later than --since. " +
 			"Check with the provider; do not pay again",
 		Absent:      "confirmed by the provider, and not in the export, which may be too old or incomplete. Use --until to say where its data ends; do not pay again",
-		Lacking:     "held by a restore, and every effect in the export belongs to another record. --apply lets it run, and redrives its message",
+		Lacking:     "held by a restore, and every effect in the export belongs to another record. --finish or --apply lets it run, and redrives its message",
 		Held:        "held by a restore, and the export proves neither that it is done nor that it is lacking. Do not release the record before you know",
-		Compensated: "a saga is on its way forward, but the run that a restore has lost has undone this step. --apply turns it back; then compare again",
+		Compensated: "a saga is on its way forward, but the run that a restore has lost has undone this step. --finish or --apply turns it back; then compare again",
 		Finished:    "has reached the provider, which still knows its key. --finish runs its handler again: that gets the first answer, and books it. Do not book it yourself",
-		Unbooked:    "paid, not booked, and its handler can't run again. Book it by hand, and then complete its record; `oncebox stuck` lists it until then",
+		Unbooked: "paid, not booked, and its handler can't run again. Book it by hand, and then complete its record; `oncebox stuck` lists it until then. " +
+			"A saga gets no result that way, so a refund that it owes is yours to make too",
 	}[v]
 }
 

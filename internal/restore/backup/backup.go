@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
@@ -18,7 +19,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Record is empty unless a restore is under way or suspected.
+// Record is empty unless a restore is under way or suspected, or has ended before some consumer was rewound.
 const Record note.Name[Backup] = note.Backup
 
 // Backup is what a restored store shows of its last moments.
@@ -71,11 +72,36 @@ func Look(ctx context.Context, st *roles.Store) (Backup, error) {
 	case state.Sign != "" && !noted.At.IsZero():
 		return noted, err
 	case state.Open && noted.For.Equal(state.Until):
-		maps.DeleteFunc(noted.Places, func(_ string, one Place) bool { return one.Rewound })
-		maps.Copy(found.Places, noted.Places)
-		found.At, found.Sure = noted.At, noted.Sure
+		found.continues(noted)
 	}
 	return found, err
+}
+
+// continues takes over what an earlier restore has left open.
+func (b *Backup) continues(earlier Backup) {
+	maps.Copy(b.Places, earlier.unfinished())
+	b.At, b.Sure = earlier.At, earlier.Sure
+}
+
+func (b Backup) unfinished() map[string]Place {
+	places := maps.Clone(b.Places)
+	maps.DeleteFunc(places, func(_ string, one Place) bool { return one.Rewound })
+	return places
+}
+
+// End forgets all but the places of the services' consumers that were not rewound, and returns their names.
+func End(ctx context.Context, in store.Contracts) (left []string, err error) {
+	_, _, err = Record.Change(ctx, in, func(noted *Backup) error {
+		places := noted.unfinished()
+		maps.DeleteFunc(places, func(_ string, one Place) bool { return one.Topic == "" || noted.For.IsZero() })
+		if left = slices.Sorted(maps.Keys(places)); len(left) > 0 {
+			*noted = Backup{For: noted.For, Sure: noted.Sure, Places: places}
+		} else {
+			*noted = Backup{}
+		}
+		return nil
+	})
+	return left, err
 }
 
 func read(ctx context.Context, st *roles.Store) (found Backup, err error) {
@@ -166,10 +192,13 @@ func Suspect(ctx context.Context, st *roles.Store) error {
 		return nil
 	}
 	_, _, err := Record.Change(ctx, st.Contracts, func(noted *Backup) error {
-		if !noted.At.IsZero() {
+		if !noted.At.IsZero() && noted.For.IsZero() {
 			return nil
 		}
 		found, err := read(ctx, st)
+		if !noted.At.IsZero() { // the backup was taken during a restore
+			found.continues(*noted)
+		}
 		*noted = found.fitted()
 		noted.Sure = true
 		return err

@@ -40,6 +40,14 @@ type State struct {
 // Doubts reports whether work that began at a time may have been done before the restore. A zero time is an unknown one.
 func (s State) Doubts(began time.Time) bool { return !began.IsZero() && began.Before(s.Until) }
 
+// Concerns reports whether the messages of work that began at a time must say so: it is in doubt, or its receivers can't tell that it is not.
+func (s State) Concerns(began time.Time) bool { return s.Open || s.Doubts(began) }
+
+// NeedsOldClaims reports whether nothing may be swept: during the replay, and for an hour after a long one, until what it has held has run.
+func (s State) NeedsOldClaims(now time.Time) bool {
+	return s.Open || s.Ended.Sub(s.Until) > 2*24*time.Hour && now.Sub(s.Ended) < time.Hour
+}
+
 // Replays reports whether the restore was begun with the promise of a replay. Otherwise the store was only distrusted.
 func (s State) Replays() bool { return s.Open || !s.Ended.IsZero() }
 

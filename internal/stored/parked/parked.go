@@ -4,6 +4,8 @@ package parked
 import (
 	"strings"
 	"time"
+
+	"github.com/oncebox/oncebox/dedup/provider"
 )
 
 // Invariant: stored reasons begin with these texts, so they never change.
@@ -17,10 +19,14 @@ const (
 	// Foreign comes before the name of the consumer for which a copy was redriven, in the letter of one that may be its successor.
 	Foreign = "it was redriven for consumer "
 
+	// FailedBefore is the reason of a duplicate of an intent that has failed.
+	FailedBefore = "intent has already failed permanently"
+
 	// Swept follows the reason of [Restored] if the record may also have been swept, long before.
 	Swept = "; it is older than its retention, so it may also have taken effect long before"
 
-	restored = "it may have taken effect in what a restore has lost: records are distrusted until "
+	lost     = "it may have taken effect in what a restore has lost"
+	restored = lost + ": records are distrusted until "
 )
 
 // Restored returns the reason of an intent that began before a cutoff. A decision on it holds only for that cutoff.
@@ -39,6 +45,11 @@ func RestoredUntil(reason string) time.Time {
 	return until
 }
 
+// WithoutCutoff returns a reason of [Restored] without its time.
+func WithoutCutoff(reason string) string {
+	return lost + strings.TrimPrefix(reason, Restored(RestoredUntil(reason)))
+}
+
 // IsUnbooked reports whether the reason of a record or a letter begins with [Unbooked].
 func IsUnbooked(reason string) bool { return strings.HasPrefix(reason, Unbooked) }
 
@@ -47,3 +58,6 @@ func IsForeign(reason string) bool { return strings.HasPrefix(reason, Foreign) }
 
 // IsSuperseded reports whether it begins with [Superseded].
 func IsSuperseded(reason string) bool { return strings.HasPrefix(reason, Superseded) }
+
+// IsFinal reports whether it says that a provider gives the same error to each try with the record's keys.
+func IsFinal(reason string) bool { return strings.Contains(reason, provider.ErrFinalError.Error()) }

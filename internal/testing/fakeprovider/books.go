@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"path"
 	"slices"
+	"strings"
 )
 
 // Charge is an effect that has taken place.
@@ -62,4 +63,15 @@ func (s *Server) lookUp(w http.ResponseWriter, r *http.Request) {
 			(!query.Has("reference") || charge.Reference != query.Get("reference"))
 	})
 	write(w, answer{status: http.StatusOK, body: map[string]any{"charges": found}})
+}
+
+// StripeEvents returns charges of one euro as Stripe's events.
+func StripeEvents(books []Charge) string {
+	var lines strings.Builder
+	lines.WriteString(`{"object": "event", "id": "evt_0", "type": "balance.available", "data": {"object": {"object": "balance"}}}` + "\n")
+	for _, one := range books {
+		fmt.Fprintf(&lines, `{"object": "event", "id": "evt_%s", "type": "charge.succeeded", "request": {"idempotency_key": %q}, `, one.ID, one.Key)
+		fmt.Fprintf(&lines, `"data": {"object": {"id": %q, "object": "charge", "status": "succeeded", "amount": 100, "currency": "eur"}}}`+"\n", one.ID)
+	}
+	return lines.String()
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -56,6 +57,15 @@ func (c Consumer) ForgetUnder(order store.SweepOrder, all Reports, now time.Time
 		return c.Forgotten
 	}
 	return c.ForgetUntil(all, order.Outage, now)
+}
+
+// WithUnread returns the consumer as a sweeper must see it. last is when its latest letter without a key was stored, or zero. That may be a
+// copy of any message whose claim existed then, so the retention counts twice for as long as the letter may be redriven.
+func (c Consumer) WithUnread(last, now time.Time) Consumer {
+	if now.Sub(last) < c.Retention {
+		c.Retention += min(c.Retention, math.MaxInt64-c.Retention)
+	}
+	return c
 }
 
 // State returns what the reports say of the consumer. Of its current processes, the one that lags most counts.

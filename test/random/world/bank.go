@@ -57,7 +57,6 @@ type bank struct {
 	away      bool
 	faults    []fakeprovider.Fault // of the next calls; an empty one is none
 	movements []movement
-	errors    map[string]int // how often each key has got a 500
 }
 
 // movement is a charge or a refund, or the fee that comes before one. One that an operator has made has no key.
@@ -84,7 +83,7 @@ func callsOf(kind string, of *intent) []string {
 }
 
 func newBank(l *ledger, setup words) *bank {
-	b := &bank{ledger: l, errors: make(map[string]int), api: apis[setup.OneOf("stripe", "adyen", "paypal", "checkout-com", "gocardless")]}
+	b := &bank{ledger: l, api: apis[setup.OneOf("stripe", "adyen", "paypal", "checkout-com", "gocardless")]}
 	b.fake = fakeprovider.New(b.profile, fakeprovider.Config{OnCharge: func(made fakeprovider.Charge) {
 		kind, id, _ := strings.Cut(made.Intent, " ")
 		b.movements = append(b.movements, movement{kind, id, made.Key, made.Reference})
@@ -187,17 +186,7 @@ func (l line) RoundTrip(request *http.Request) (answer *http.Response, err error
 	}()
 	recorder := httptest.NewRecorder()
 	b.fake.Handler().ServeHTTP(recorder, request)
-	if recorder.Code == http.StatusInternalServerError {
-		b.errors[request.Header.Get(b.profile.Header)]++
-	}
 	return recorder.Result(), nil
-}
-
-// repeatsError reports whether a key has got an internal error more than once.
-func (b *bank) repeatsError(key string) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.errors[key] > 1
 }
 
 func (b *bank) moveByHand(kind, id string) {

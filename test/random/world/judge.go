@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/oncebox/oncebox/internal/headers"
 )
 
 // verdict is the rule that a fault breaks.
@@ -39,6 +41,10 @@ const (
 	withinRetention = "This covers only writes in the handler's transaction, under a stable [key](consumers.md#keys), within the"
 	// After a change of keys, no producer resends what it has sent before.
 	stableKey = withinRetention
+	// Nor is a backup from before it restored, if a receiver goes by IDs that derive from those keys.
+	backupAfterRekey = "A restore to before a change of keys gives events other IDs, and the service warns of that."
+	// An event may take effect twice if its relay is killed, and the next one comes after the broker has deleted it.
+	copyOutlasts = "A relay's copy that comes later than that runs again, and the relay warns."
 	// An order that the operator has seen as a dead letter may have been passed.
 	lettersArePassed = "Without `HoldKey`, later messages overtake a dead letter"
 	// So may a credit.
@@ -58,7 +64,8 @@ const (
 )
 
 var exemptions = []string{
-	withinRetention, stableKey, lettersArePassed, unhandledIsPassed, unknownWaits, abandons, erasureDrops, lossIsSaid, goneHoldsNothing, unpublishedIsListed,
+	withinRetention, stableKey, backupAfterRekey, copyOutlasts, lettersArePassed, unhandledIsPassed, unknownWaits, abandons, erasureDrops,
+	lossIsSaid, goneHoldsNothing, unpublishedIsListed,
 }
 
 // audit is one comparison of the ledger with what has happened.
@@ -73,16 +80,17 @@ type audit struct {
 // judge returns all faults, the gravest first. It takes all that is owed for due.
 func (w *world) judge() []fault {
 	a := &audit{world: w, lines: make(map[string]int), moved: make(map[string]int), invoices: w.invoices()}
+	late := w.lateCopies()
 	for _, db := range w.databases {
 		for _, line := range w.books(db) {
 			a.lines[line]++
 			effect, id, _ := strings.Cut(line, " ")
-			a.expect(a.lines[line] != 2, doubled, withCause(w.ledger.intent(id), "a line of "+effect+" is booked twice"), line)
+			a.expect(a.lines[line] != 2 || late[id], doubled, "a line of "+effect+" is booked twice", line)
 		}
 	}
 	for _, one := range w.bank.statement() {
 		a.moved[one.String()]++
-		a.expect(a.moved[one.String()] != 2, doubled, withCause(w.ledger.intent(one.id), "the bank makes a "+one.kind+" twice"), one.id)
+		a.expect(a.moved[one.String()] != 2 || late[one.id], doubled, "the bank makes a "+one.kind+" twice", one.id)
 	}
 	for _, one := range w.ledger.intents {
 		if one.Has("split") {
@@ -114,12 +122,20 @@ func (w *world) judge() []fault {
 	return a.found
 }
 
-// withCause returns the text of a fault with its known cause, so that the entry for that hides no other.
-func withCause(of *intent, text string) string {
-	if of.retried {
-		return "after saga retry --restored, " + text
+// lateCopies returns the intents whose event a killed relay has left unsaved, for longer than the broker keeps it; see [copyOutlasts].
+func (w *world) lateCopies() map[string]bool {
+	late, first := make(map[string]bool), make(map[string]time.Time)
+	if !mentions(w.story, "kill") || w.program.rebuilt || w.keeps() == 0 {
+		return late
 	}
-	return text
+	for _, one := range slices.Concat(w.site.Stored(topicInvoices), w.site.Stored(topicNotes)) {
+		if at, has := first[one.ID]; !has {
+			first[one.ID] = one.At
+		} else if one.At.Sub(at) > w.keeps() && one.Metadata[headers.Redrive] == "" {
+			late[idIn(one.Payload)] = true
+		}
+	}
+	return late
 }
 
 // books returns the lines of a database, and then those that the operator has added.
@@ -243,7 +259,7 @@ func (a *audit) checkPurchase(one *intent) {
 	switch {
 	case a.has("confirm", one):
 		a.owe(reserved > 0, "a confirmed purchase lacks a step", "reserve", one)
-		a.owe(charged > 0 || one.saga() == "layaway", withCause(one, "a confirmed purchase lacks its payment"), "charge", one)
+		a.owe(charged > 0 || one.saga() == "layaway", "a confirmed purchase lacks its payment", "charge", one)
 		a.expect(len(one.paid) == one.payments(), doubled, "a purchase is confirmed with too few payments", one.Name)
 	case a.has("reject", one):
 		a.owe(reserved <= 0, "a step of a rejected purchase is not undone", "release", one)

@@ -17,37 +17,21 @@ type knownFailure struct {
 	story string
 }
 
-var knownFailures = []knownFailure{
-	{
-		what:  "a copy that can't be read keeps no claim alive, so its redrive repeats the effect",
-		texts: []string{"a line of billing is booked twice", "a line of billing-2 is booked twice", "a line of mailer is booked twice"},
-		needs: "resend|reuse|restore|replay unreadable|credit 120h|240h|960h",
-		story: "open mall forever; send o1; sleep 120h; resend o1 unreadable; sleep 120h",
-	}, {
-		what:  "an event gets another ID if a replay follows a change of keys",
-		texts: []string{"an event is published under two keys"},
-		needs: "message-ids|made-keys rekey restore",
-		story: "open mall paying message-ids; send o1; rekey billing; restore shop",
-	}, {
-		what:  "a restore to before a change of keys and a rebuild leaves events unpublished",
-		texts: []string{"the event of a handled message", "a line of reminding is missing"},
-		needs: "rekey rebuild restore",
-		story: "rekey billing; send o1 unreadable; rebuild billing; replace billing; restore shop",
-	}, {
-		what:  "the drop of a letter with a reused key keeps a rebuild from publishing for the first message of that key",
-		texts: []string{"the event of a handled message"},
-		needs: "reuse rebuild attend|drop",
-		story: "send o1 flaky; deploy depot; send o3 broken; reuse o3; rebuild billing; attend all; replace billing",
-	}, {
-		what:  "a killed relay's last message is published again after an outage that outlasts its receiver's retention",
-		texts: []string{"a line of noting is booked twice"},
-		needs: "kill request 240h|960h",
-		story: "rekey billing; kill shop 14 before; request r1; deploy depot; kill shop; sleep 960h; checkout c1",
-	},
-}
+var knownFailures []knownFailure
 
 // mendedStories have each shown a fault once. A test plays them in memory and on real servers.
 var mendedStories = []string{
+	"open mall reconciler; upset bank breaks; buy b1 eager",
+	"send o1; resend o1 unreadable; restore payments; sleep 960h",
+	"open mall reminders; pay c1; send o1; sleep 25h; restore shop; sleep 960h",
+	"send o1; add mailer; send o2; backup shop; restore shop",
+	"open mall payments-apart adyen; checkout c2 declined; restore depot late",
+	"open mall paying; restore shop; send o3; upset bank breaks",
+	"open mall forever; send o1; sleep 120h; resend o1 unreadable; sleep 120h",
+	"rekey billing; send o1 unreadable; rebuild billing; replace billing; restore shop",
+	"send o1 flaky; deploy depot; send o3 broken; reuse o3; rebuild billing; attend all; replace billing",
+	"open mall paying manual; upset bank breaks; send o1",
+	"open mall payments-apart; checkout c1; restore depot answers-last; sleep 240h",
 	"upset bank breaks second; checkout c2; buy b4",
 	"upset bank; checkout c1; reconcile payments",
 	"upset bank; checkout c1; reconcile payments; wait 20m",

@@ -58,8 +58,6 @@ type intent struct {
 	paid []time.Time
 	// hindrance is what else a purchase has met that is no cause to turn back, or "".
 	hindrance string
-	// retried means that `saga retry --restored` has moved a purchase on.
-	retried bool
 	// A call is unanswered while its client tries, and held while it gets 409. answered is the time of its last success.
 	unanswered, held bool
 	answered         time.Time

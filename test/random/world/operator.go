@@ -137,12 +137,7 @@ func (o operator) do(action repair.Action) {
 		_, err = a.Do(ctx, o.store)
 	case repair.DecideRestoredSagas:
 		a.Order, a.Others = byAnn, o.others
-		var moves []repair.SagaMove
-		moves, err = a.Do(ctx, o.store)
-		for _, one := range moves {
-			instance, _ := o.store.Sagas.FindSaga(ctx, one.Instance) // it has just been moved
-			o.ledger.intent(instance.Key.ID).retried = true
-		}
+		_, err = a.Do(ctx, o.store)
 	case repair.PauseConsumer:
 		a.Order = byAnn
 		var paused repair.Paused

@@ -47,6 +47,9 @@ func (w *world) restore(s step) {
 	if from == nil || time.Since(from.at) > 5*day+time.Hour || !w.isUp(db) {
 		return
 	}
+	if db == w.homes["shop"] && w.program.rekeyed && !from.program.rekeyed && w.setup.HasAny("message-ids", "made-keys") { // see backupAfterRekey
+		return
+	}
 	w.stop(s)
 	w.pass(2 * time.Minute)
 	if s.Has("late") {

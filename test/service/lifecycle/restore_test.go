@@ -70,7 +70,7 @@ func TestRestore_ServicesRewindThemselvesToTheBackup(t *testing.T) {
 	onEach(t, "Kafka NATS UnorderedNATS", func(t *testing.T, b *bed) {
 		b.loseTwenty()
 		b.beginRestore()
-		require.Equal(t, `now start or resume "billing", and wait for the replay`, b.leftOfRestore())
+		require.Equal(t, `now wait for the replay of "billing", which must have started since, and not be paused`, b.leftOfRestore())
 		first, second := b.launch(role{Name: billing}), b.launch(role{Name: billing})
 		first.says("consumer has replayed")
 		second.says("consumer has replayed")
@@ -99,5 +99,32 @@ func TestRestore_DecidesNoStartPointAgain(t *testing.T) {
 		require.ErrorContains(t, refused.err, "its backup lacks this consumer's start point")
 		b.start(role{Name: billing}, role{Name: rebuilt, startAt: time.Unix(1, 0)})
 		b.handlesFrom(rebuilt, 1)
+	})
+}
+
+func TestRestore_ThatIsEndedTooEarlyStillRewinds(t *testing.T) {
+	onEach(t, "NATS", func(t *testing.T, b *bed) {
+		b.loseTwenty()
+		b.beginRestore()
+		ended, err := repair.EndRestore{Order: asOperator}.Do(t.Context(), roles.Of(b.store))
+		require.NoError(t, err)
+		require.Equal(t, []string{billing}, ended.Unrewound)
+		b.start(role{Name: billing}).says("consumer is rewound")
+		b.handlesFrom(billing, 1)
+	})
+}
+
+func TestRestore_OfABackupFromDuringARestoreAsksToBeginAgain(t *testing.T) {
+	onEach(t, "NATS", func(t *testing.T, b *bed) {
+		b.start(role{Name: billing}).stop()
+		_, err := repair.BeginRestore{Order: asOperator}.Do(t.Context(), roles.Of(b.store))
+		require.NoError(t, err)
+		b.loseTwenty()
+		b.start(role{Name: billing}).says("the database seems to have gone back").stop()
+		require.Contains(t, b.leftOfRestore(), "begin again")
+		_, err = repair.BeginRestore{Order: asOperator}.Do(t.Context(), roles.Of(b.store))
+		require.NoError(t, err)
+		b.start(role{Name: billing}).says("consumer has replayed")
+		b.handlesFrom(billing, 1)
 	})
 }

@@ -134,12 +134,14 @@ type agedLetter struct {
 }
 
 const letterTimes = `,
-       extract(epoch FROM oncebox.clock() - letter.last_at)::float8, nullif(greatest(consumer.forgotten, consumer.distrusted), '-infinity')`
+       extract(epoch FROM oncebox.clock() - letter.last_at)::float8, nullif(greatest(consumer.forgotten, consumer.distrusted), '-infinity'),
+       extract(epoch FROM consumer.retention)::float8`
 
 func (s *Store) scanAged(scan func(...any) error) (agedLetter, error) {
-	var age float64
+	var age, retention float64
 	var forgotten *time.Time
-	letter, sealed, err := s.scanLetter(func(into ...any) error { return scan(append(into, &age, &forgotten)...) })
+	letter, sealed, err := s.scanLetter(func(into ...any) error { return scan(append(into, &age, &forgotten, &retention)...) })
+	letter.Consumer.Retention = db.Duration(retention)
 	return agedLetter{letter, db.Duration(age), db.OrZero(forgotten), sealed}, err
 }
 

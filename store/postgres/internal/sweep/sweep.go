@@ -60,10 +60,13 @@ func setOrder(order store.SweepOrder) db.Call {
 // from the consumer's progress: while it is down or behind, the claims that its backlog needs are kept,
 // for at most the longest outage. The process furthest behind counts. A consumer that never reported
 // may be down. Reports dated in the future come from a wrong clock, and are ignored.
+// The retention counts twice while there is a recent letter without a key; see rules.Consumer.WithUnread.
 const dueClaims = `
 SELECT consumer.id, consumer.retention,
        CASE WHEN consumer.name = ANY (string_to_array(current_setting('oncebox_sweep.spare', true), chr(10))) THEN '-infinity' ELSE
-       greatest(least(coalesce(progress.at, '-infinity'), ` + soberNow + `), ` + soberNow + ` - make_interval(secs => $outage)) - consumer.retention END AS until
+       greatest(least(coalesce(progress.at, '-infinity'), ` + soberNow + `), ` + soberNow + ` - make_interval(secs => $outage)) - consumer.retention * CASE WHEN (
+         SELECT last_at FROM oncebox.dead_letter WHERE dead_letter.consumer = consumer.id AND class = 'invalid_key' ORDER BY last_at DESC LIMIT 1
+       ) > ` + soberNow + ` - consumer.retention THEN 2 ELSE 1 END END AS until
 FROM oncebox.consumer
 LEFT JOIN (
   SELECT report.consumer, min(report.progress) AS at

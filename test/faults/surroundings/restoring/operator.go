@@ -34,7 +34,7 @@ func (h *history) oncebox(ctx context.Context, into any, args ...string) error {
 	return json.Unmarshal(out.Bytes(), into)
 }
 
-// recover follows docs/deployment.md.
+// recover restores after the provider's window, with --apply and bookings by hand.
 func (h *history) recover(ctx context.Context) error {
 	if err := h.oncebox(ctx, nil, "restore", "begin", "--why", "restored"); err != nil {
 		return err
@@ -120,7 +120,7 @@ func (h *history) reconcile(ctx context.Context, stands bool) error {
 	h.hasReconciled = true
 	until, books := time.Now(), h.provider.Books()
 	export, explained := filepath.Join(h.folder, "events.jsonl"), filepath.Join(h.folder, "explained.txt")
-	if err := os.WriteFile(export, []byte(eventsOf(books)), 0o600); err != nil {
+	if err := os.WriteFile(export, []byte(fakeprovider.StripeEvents(books)), 0o600); err != nil {
 		return err
 	}
 	var report struct {
@@ -146,17 +146,6 @@ func (h *history) reconcile(ctx context.Context, stands bool) error {
 	}
 	before, _ := os.ReadFile(explained) // it may be missing
 	return os.WriteFile(explained, []byte(string(before)+"\n"+strings.Join(report.Unexplained, "\n")), 0o600)
-}
-
-// eventsOf returns the books as Stripe's events.
-func eventsOf(books []fakeprovider.Charge) string {
-	var lines strings.Builder
-	lines.WriteString(`{"object": "event", "id": "evt_0", "type": "balance.available", "data": {"object": {"object": "balance"}}}` + "\n")
-	for _, one := range books {
-		fmt.Fprintf(&lines, `{"object": "event", "id": "evt_%s", "type": "charge.succeeded", "request": {"idempotency_key": %q}, `, one.ID, one.Key)
-		fmt.Fprintf(&lines, `"data": {"object": {"id": %q, "object": "charge", "status": "succeeded", "amount": 100, "currency": "eur"}}}`+"\n", one.ID)
-	}
-	return lines.String()
 }
 
 // BuildCommand builds oncebox for a [Stage].

@@ -122,7 +122,7 @@ var guards = []guard{
 
 	// Restores.
 	{"lost-record", "a payment whose record may be lost is made again", []cut{
-		{engine + "restore.go", "old := state.Doubts(l.causedAt(", "return false, nil"},
+		{engine + "restore.go", "cutoffs, err := l.readCutoffs(", "return false, nil"},
 	}},
 	{"lost-run", "a saga goes on as if it had had no lost run", []cut{
 		{"saga/lostrun.go", "if err != nil || !restore.Origin(ctx).Before(until) {", "return lostRun{}, err"},
