@@ -65,7 +65,8 @@ const dueClaims = `
 SELECT consumer.id, consumer.retention,
        CASE WHEN consumer.name = ANY (string_to_array(current_setting('oncebox_sweep.spare', true), chr(10))) THEN '-infinity' ELSE
        greatest(least(coalesce(progress.at, '-infinity'), ` + soberNow + `), ` + soberNow + ` - make_interval(secs => $outage)) - consumer.retention * CASE WHEN (
-         SELECT last_at FROM oncebox.dead_letter WHERE dead_letter.consumer = consumer.id AND class = 'invalid_key' ORDER BY last_at DESC LIMIT 1
+         SELECT last_at FROM oncebox.dead_letter` + db.ByIndex + `
+         WHERE dead_letter.consumer = consumer.id AND class BETWEEN 'invalid_key' AND 'invalid_key' ORDER BY class, last_at DESC LIMIT 1
        ) > ` + soberNow + ` - consumer.retention THEN 2 ELSE 1 END END AS until
 FROM oncebox.consumer
 LEFT JOIN (
