@@ -2,12 +2,15 @@ package e2e_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/consumer/nats"
 )
 
 func TestNATS_CloseLetsTheHandlerFinishAndAck(t *testing.T) {
@@ -21,7 +24,12 @@ func TestNATS_CloseLetsTheHandlerFinishAndAck(t *testing.T) {
 	first := next(t, messages)
 	closed := make(chan error, 1)
 	go func() { closed <- subscriber.Close() }()
-	require.Eventually(t, func() bool { return orders.state(t).NumWaiting == 0 }, patience, 5*time.Millisecond)
+	over, end := context.WithCancel(t.Context())
+	end()
+	require.Eventually(t, func() bool { // Close has begun; a subscription that is over asks for nothing
+		_, err := subscriber.Subscribe(over, "ORDERS")
+		return errors.Is(err, nats.ErrClosed)
+	}, patience, 5*time.Millisecond)
 	require.Empty(t, closed, "Close did not wait")
 	require.NoError(t, first.Context().Err(), "the handler was cancelled")
 	first.Ack()

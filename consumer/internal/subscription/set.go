@@ -21,17 +21,17 @@ var ErrClosed = errors.New("subscriber is closed")
 // Set is the subscriptions of one subscriber. It is safe for concurrent use.
 type Set struct {
 	closeTimeout time.Duration
-	closing      chan struct{}
 	abandoned    atomic.Int64   // messages that were still in flight when patience ended
 	running      sync.WaitGroup // has an entry for each subscription, also while it is opened
 
-	mu     sync.Mutex // guards closed, and running against a Wait that overtakes an Add
+	mu     sync.Mutex // guards the rest, and running against a Wait that overtakes an Add
 	closed bool
+	stops  map[*Output]context.CancelFunc
 }
 
 // NewSet returns an empty set. closeTimeout is how long running handlers are waited for.
 func NewSet(closeTimeout time.Duration) *Set {
-	return &Set{closeTimeout: closeTimeout, closing: make(chan struct{})}
+	return &Set{closeTimeout: closeTimeout, stops: make(map[*Output]context.CancelFunc)}
 }
 
 // Run delivers messages until stopping ends, and returns when no handler is running any more, or
@@ -41,58 +41,57 @@ type Run func(ctx, stopping, patience context.Context)
 // Start opens a subscription and lets it run. Subscribe must call it directly. The context of open ends with ctx and
 // at Close. The channel is closed last, so that a router that waits for it also waits for the acks.
 func (s *Set) Start(ctx context.Context, open Open) (<-chan *message.Message, error) {
-	if !s.enter() {
-		return nil, fmt.Errorf("subscribe: %w", ErrClosed)
-	}
-	defer s.running.Done()
-	opening, opened := context.WithCancel(ctx)
-	var watching sync.WaitGroup
-	watching.Go(func() {
-		select {
-		case <-s.closing:
-			opened()
-		case <-opening.Done():
-		}
-	})
 	output := &Output{messages: make(chan *message.Message), abandoned: &s.abandoned, gate: feedback.SubscriptionOf(ctx).Gate}
 	if told := feedback.SubscriptionOf(ctx); told.InService && told.Brake == nil {
 		output.brake = new(feedback.Brake)
 	}
 	output.wiring.Between = wiring.BeforeRouter(2)
+	stopping, stop := context.WithCancel(ctx)
+	if !s.enter(output, stop) {
+		stop()
+		return nil, fmt.Errorf("subscribe: %w", ErrClosed)
+	}
+	opening, opened := context.WithCancel(stopping)
 	run, err := open(opening, output)
 	opened()
-	watching.Wait()
 	if err != nil {
+		s.leave(output)
 		return nil, fmt.Errorf("subscribe: %w", err)
 	}
-	s.running.Go(func() {
+	go func() {
+		defer s.leave(output)
 		defer close(output.messages)
-		s.run(ctx, run)
-	})
+		s.run(ctx, stopping, run)
+	}()
 	return output.messages, nil
 }
 
-// enter adds one to running, for Close to wait for. It returns false if the set is already closed.
-func (s *Set) enter() bool {
+// enter adds a subscription, for Close to stop and to wait for. It returns false if the set is already closed.
+func (s *Set) enter(output *Output, stop context.CancelFunc) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.closed {
 		s.running.Add(1)
+		s.stops[output] = stop
 	}
 	return !s.closed
 }
 
-func (s *Set) run(ctx context.Context, run Run) {
-	stopping, stop := context.WithCancel(ctx)
+func (s *Set) leave(output *Output) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stops[output]()
+	delete(s.stops, output)
+	s.running.Done()
+}
+
+func (s *Set) run(ctx, stopping context.Context, run Run) {
+	stopping, stop := context.WithCancel(stopping)
 	// Handlers outlive the cancel of ctx.
 	patience, giveUp := context.WithCancel(context.WithoutCancel(ctx))
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		select {
-		case <-s.closing:
-			stop()
-		case <-stopping.Done():
-		}
+		<-stopping.Done()
 		if deadline.Sleep(patience, s.closeTimeout) {
 			giveUp()
 		}
@@ -107,9 +106,9 @@ func (s *Set) run(ctx context.Context, run Run) {
 // running after the closeTimeout. Calling it again does no harm.
 func (s *Set) Close() error {
 	s.mu.Lock()
-	if !s.closed {
-		s.closed = true
-		close(s.closing)
+	s.closed = true
+	for _, stop := range s.stops { // at once, so that a handler that ends now is followed by no request for more
+		stop()
 	}
 	s.mu.Unlock()
 	s.running.Wait()
