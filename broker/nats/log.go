@@ -33,22 +33,30 @@ func backlogOf(config jetstream.StreamConfig) horizon.Backlog {
 	return found
 }
 
+// logOf returns the stream of a topic, or nil if there is none yet. One that drops what is acked is [horizon.ErrNoLog].
+func (c *connection) logOf(ctx context.Context, topic string) (jetstream.Stream, error) {
+	switch stream, err := c.streamOf(ctx, topic); {
+	case errors.Is(err, errNoStream):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	case stream.CachedInfo().Config.Retention != jetstream.LimitsPolicy:
+		return nil, horizon.ErrNoLog
+	default:
+		return stream, nil
+	}
+}
+
 // Position takes the end from the stream, and not from this machine's clock; see [horizon.Log].
 func (c *connection) Position(ctx context.Context, group, topic string, from time.Time) (at horizon.Position, err error) {
-	stream, err := c.streamOf(ctx, topic)
-	if errors.Is(err, errNoStream) {
-		return at, nil
-	} else if err != nil {
+	stream, err := c.logOf(ctx, topic)
+	if stream == nil {
 		return at, err
-	}
-	about := stream.CachedInfo()
-	if about.Config.Retention != jetstream.LimitsPolicy {
-		return at, horizon.ErrNoLog
 	}
 	if _, err := stream.Consumer(ctx, group); !errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return at, cmp.Or(err, horizon.ErrHasPosition)
 	}
-	switch state := about.State; {
+	switch state := stream.CachedInfo().State; {
 	case state.Msgs == 0:
 	case from.IsZero(), from.After(state.LastTime):
 		at.Time = state.LastTime.Add(time.Nanosecond)

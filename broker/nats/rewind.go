@@ -13,16 +13,11 @@ import (
 
 // Rewind resets the durable, or else makes it again with its settings; see [horizon.Log].
 func (c *connection) Rewind(ctx context.Context, group, topic string, to horizon.Position) (begins horizon.Position, err error) {
-	stream, err := c.streamOf(ctx, topic)
-	if errors.Is(err, errNoStream) {
-		return begins, nil
-	} else if err != nil {
+	stream, err := c.logOf(ctx, topic)
+	if stream == nil {
 		return begins, err
 	}
 	about := stream.CachedInfo()
-	if about.Config.Retention != jetstream.LimitsPolicy {
-		return begins, horizon.ErrNoLog
-	}
 	var sequence uint64 // 0 if only the time counts
 	if next := to.Offsets[0]; next > 0 && !isRemade(horizon.Mark{Topic: to.Within, Next: to.Offsets}, about) {
 		sequence = uint64(next)
