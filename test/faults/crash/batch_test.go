@@ -24,8 +24,8 @@ import (
 const (
 	batchSize       = 20
 	accounts        = 4
-	ordersOfAccount = 60
-	poisonOrder     = 37 // of each account; it fails for good
+	ordersOfAccount = 100 // far more than a killed worker holds, since those may come back one by one
+	poisonOrder     = 37  // of each account; it fails for good
 )
 
 // dieInBatches are the points at which a worker is killed: by then it is handling batches, since only

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -61,10 +62,35 @@ func committedEnds(ctx context.Context, admin *kadm.Client, topic string) (map[i
 		}
 		select {
 		case <-ctx.Done():
-			return nil, fmt.Errorf("a transaction stays open: %w", ctx.Err())
+			return nil, fmt.Errorf("a transaction stays open: %w\n%s", ctx.Err(), openTransactions(context.WithoutCancel(ctx), admin, topic))
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
+}
+
+// openTransactions says what the partitions and the coordinator know. One that only a partition knows hangs for good (KIP-664).
+func openTransactions(ctx context.Context, admin *kadm.Client, topic string) string {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	var said strings.Builder
+	open := make(map[int64]bool)
+	producers, noProducers := admin.DescribeProducers(ctx, kadm.TopicsSet{topic: nil})
+	producers.EachProducer(func(one kadm.DescribedProducer) {
+		if one.CurrentTxnStartOffset >= 0 {
+			open[one.ProducerID] = true
+			fmt.Fprintf(&said, "in a partition: %+v\n", one)
+		}
+	})
+	transactions, noTransactions := admin.DescribeTransactions(ctx)
+	transactions.Each(func(one kadm.DescribedTransaction) {
+		if open[one.ProducerID] {
+			fmt.Fprintf(&said, "at the coordinator: %+v\n", one)
+		}
+	})
+	if err := errors.Join(noProducers, noTransactions); err != nil {
+		fmt.Fprintln(&said, err)
+	}
+	return said.String()
 }
 
 func offsets(listed kadm.ListedOffsets) map[int32]int64 {
