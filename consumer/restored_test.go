@@ -147,3 +147,19 @@ func TestRestore_SaysThatAMessageIsOlderThanItsRetention(t *testing.T) {
 		require.Equal(t, swept, strings.Contains(b.letters()[0].Reason, parked.Swept))
 	}
 }
+
+func TestRestore_ARepeatThatHadNoEffectYetIsNotHeldAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := setupLeased(t, nil)
+		require.NoError(t, whole.Begin(t.Context(), b.store, time.Now().Add(-time.Hour), time.Now()))
+		require.ErrorIs(t, b.request("refund", nil), consumer.ErrUnresolved)
+		held, err := b.store.Unresolved(t.Context(), "billing", 0, 0, 10)
+		require.NoError(t, err)
+		repeat := store.Resolution{ClaimID: held[0].ClaimID, Seen: held[0].Record.LockVersion, Verb: store.ResolveRepeated, Who: "ann", Why: "the export has it"}
+		require.NoError(t, b.store.Resolve(t.Context(), repeat, nil))
+
+		require.ErrorIs(t, b.request("refund", dedup.NoEffect(io.EOF)), io.EOF, "its charge is still being booked")
+		require.NoError(t, b.request("refund", nil))
+	})
+}

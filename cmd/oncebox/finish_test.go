@@ -3,12 +3,16 @@ package main
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
+	"github.com/oncebox/oncebox/store"
 )
 
 // loseAnswer has the till pay without learning of it, and returns an export that shows the payment.
@@ -80,4 +84,66 @@ func TestReconcile_FinishKeepsExplanationsInTheDatabase(t *testing.T) {
 	require.Contains(t, out, "a sale at the counter")
 	out, _ = b.do(0, append(finish, releasing()...)...)
 	require.Contains(t, out, "lacking")
+}
+
+// begin declares the restore of a backup of this age.
+func (b restoredBed) begin(age time.Duration) {
+	b.t.Helper()
+	b.do(0, "restore", "begin", "--backup", time.Now().Add(-age).Format(time.RFC3339), "--why", "restored")
+}
+
+// park leaves a record to the operator, and keeps its message.
+func (b restoredBed) park(name string, lease store.RecordLease, reason string) {
+	b.t.Helper()
+	letter := store.DeadLetter{
+		Consumer: billing, ClaimID: lease.ClaimID, Class: dedup.ClassIndeterminate, Reason: reason, Topic: "orders", MessageID: name, Payload: []byte("{}"),
+	}
+	require.NoError(b.t, b.SettleRecord(b.t.Context(), lease, store.Ending{Class: letter.Class, Reason: reason, Letter: &letter}, nil))
+	b.names[lease.ClaimID.String()] = name
+}
+
+// hold parks a message that the restore has replayed.
+func (b restoredBed) hold(name string) {
+	b.t.Helper()
+	b.park(name, b.own(name, time.Hour), parked.Restored(time.Now()))
+}
+
+func TestReconcile_FinishesWhatWasHeldBeforeTheRestoreWasBegunAgain(t *testing.T) {
+	b := afterRestore(t, []string{"charge"})
+	b.begin(10 * time.Minute)
+	b.hold("paid")
+	b.begin(10 * time.Minute)
+	verdicts, _ := b.decide("--finish", 0, accounting+b.row("kept", "charge", "Settled")+b.row("paid", "charge", "Settled"))
+	require.Equal(t, map[string]string{"paid": "finished!"}, verdicts)
+}
+
+func TestReconcile_FinishReleasesNothingByAnExportThatBeginsAfterTheBackup(t *testing.T) {
+	b := afterRestore(t, []string{"charge"})
+	b.begin(2 * time.Hour)
+	b.hold("new")
+	export := accounting + b.row("kept", "charge", "Settled")
+	verdicts, said := b.decide("--finish", cli.StatusFound, export, releasing()...)
+	require.Equal(t, map[string]string{"new": "held"}, verdicts)
+	require.Contains(t, said, "which is to before the backup")
+	verdicts, _ = b.decide("--finish", 0, export, append(releasing(), "--since", "3h")...)
+	require.Equal(t, map[string]string{"new": "lacking!"}, verdicts)
+}
+
+func TestReconcile_FinishesAnUnansweredPaymentOnlyIfItsRefundIsOurs(t *testing.T) {
+	b := afterRestore(t, []string{""})
+	inFlight, paid := b.own("in flight", time.Hour), lostReference(t, "in flight", "", 1)
+	_, err := b.OpenCall(t.Context(), inFlight, provider.Call{Provider: "adyen", Operation: "POST /payments", Key: "secret", Reference: paid, Window: time.Hour})
+	require.NoError(t, err)
+	b.park("in flight", inFlight, "no answer")
+	b.begin(10 * time.Minute)
+	export := "Psp Reference,Merchant Reference,Record Type,Modification Psp Reference,Modification Merchant Reference\n" +
+		"psp-kept," + lostReference(t, "kept", "", 1) + ",Settled,,\n" +
+		"psp-1," + paid + ",Settled,,\n" +
+		"psp-1," + paid + ",Refunded,mod-1," + lostReference(t, "refund", "", 1) + "\n"
+	verdicts, _ := b.decide("--finish", cli.StatusFound, export)
+	require.Equal(t, map[string]string{"in flight": "reversed"}, verdicts)
+
+	b.hold("refund")
+	verdicts, _ = b.decide("--finish", 0, export)
+	require.Equal(t, map[string]string{"in flight": "finished!", "refund": "finished!"}, verdicts)
 }

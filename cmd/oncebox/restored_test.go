@@ -71,7 +71,13 @@ const accounting = "Psp Reference,Merchant Reference,Record Type\n"
 // apply returns the verdicts on the held records, with a "!" for those that it has resolved, and what it has said.
 func (b restoredBed) apply(status int, export string, args ...string) (map[string]string, string) {
 	b.t.Helper()
-	out, said := b.do(status, append([]string{"reconcile", "--provider", "adyen", "--export", exportFile(b.t, export), "--json", "--apply", "--why", "restored"}, args...)...)
+	return b.decide("--apply", status, export, args...)
+}
+
+// decide is apply with either flag that resolves records.
+func (b restoredBed) decide(flag string, status int, export string, args ...string) (map[string]string, string) {
+	b.t.Helper()
+	out, said := b.do(status, append([]string{"reconcile", "--provider", "adyen", "--export", exportFile(b.t, export), "--json", flag, "--why", "restored"}, args...)...)
 	var seen struct {
 		Found []struct {
 			What, Claim string

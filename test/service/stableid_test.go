@@ -3,11 +3,14 @@ package service_test
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
@@ -16,6 +19,9 @@ import (
 
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer/httpguard"
+	"github.com/oncebox/oncebox/internal/testing/await"
+	"github.com/oncebox/oncebox/jobs"
+	"github.com/oncebox/oncebox/saga"
 )
 
 func noteIDs(ctx context.Context, tx pgx.Tx) error {
@@ -64,4 +70,49 @@ func TestStableID_DependsOnlyOnTheIntentAndTheName(t *testing.T) {
 
 	_, err := oncebox.StableID(t.Context(), "invoice")
 	require.ErrorContains(t, err, "not that of a handler")
+}
+
+func TestStableID_OfAStepIsTheSameForAnInstanceThatIsStartedAgain(t *testing.T) {
+	idsOf := func(b *bed) []string {
+		m := &market{shop: b.shop()}
+		m.checkout = oncebox.AddSaga(m.Service, saga.Definition[purchase]{Name: "checkout", Steps: []saga.Step[purchase]{
+			{Name: "invoice", Do: oncebox.Step(m.Service, func(ctx context.Context, tx pgx.Tx, _ *purchase) error { return noteIDs(ctx, tx) })},
+		}})
+		m.start()
+		m.begin("o1")
+		m.begin("o2")
+		m.until("both have ended", func() bool { return len(m.book()) == 4 })
+		return slices.Compact(slices.Sorted(slices.Values(m.book())))
+	}
+	first := idsOf(setup(t))
+	require.Len(t, first, 4)
+	t.Run("in another database", func(t *testing.T) { require.Equal(t, first, idsOf(setup(t))) })
+}
+
+func TestStableID_OfAJobIsTheSameInEachRunForOneTime(t *testing.T) {
+	s, runs := setup(t).shop(), make(chan [2]string, 100)
+	var failed atomic.Bool
+	oncebox.AddJob(s.Service, jobs.Config{Name: "counting", Every: time.Second}, func(ctx context.Context, _ pgx.Tx, at time.Time) error {
+		id, err := oncebox.StableID(ctx, "report")
+		select {
+		case runs <- [2]string{at.String(), id}:
+		default:
+		}
+		if !failed.Swap(true) {
+			return errors.New("not yet")
+		}
+		return err
+	})
+	s.start()
+	ids, count := make(map[string]string), 0
+	for ; len(ids) < 2 || count == len(ids); count++ {
+		run := await.Receive(t, patience, runs, "a run of the job")
+		require.NoError(t, uuid.Validate(run[1]))
+		if earlier, again := ids[run[0]]; again {
+			require.Equal(t, earlier, run[1])
+		} else {
+			require.NotContains(t, slices.Collect(maps.Values(ids)), run[1])
+		}
+		ids[run[0]] = run[1]
+	}
 }

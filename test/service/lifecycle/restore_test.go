@@ -6,24 +6,53 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/standing"
-	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
 var asOperator = repair.Order{Who: "operator", Why: "a test"}
 
-// restore makes a copy the bed's database. It has no claims, so whatever is replayed from before it runs again.
-func (b *bed) restore(backup *pgtest.DB) {
+// backUp copies the database. restore puts that copy in its place without the claims, so whatever is replayed from before it runs again.
+func (b *bed) backUp() (restore func()) {
 	b.t.Helper()
-	var err error
-	b.db, b.DSN = backup, backup.DSN
-	b.store, err = postgres.New(b.db.Pool, postgres.Config{Schema: b.Schema})
+	if b.OnMongoDB {
+		return b.dump()
+	}
+	backup := b.db.Copy(b.t)
+	return func() {
+		var err error
+		b.db, b.DSN = backup, backup.DSN
+		b.store, err = postgres.New(b.db.Pool, postgres.Config{Schema: b.Schema})
+		require.NoError(b.t, err)
+		b.exec(`DELETE FROM oncebox.inbox`)
+	}
+}
+
+// dump is backUp on MongoDB.
+func (b *bed) dump() (restore func()) {
+	ctx := b.t.Context()
+	names, err := b.mongo.ListCollectionNames(ctx, bson.M{"name": bson.M{"$ne": "oncebox_claims"}})
 	require.NoError(b.t, err)
-	b.exec(`DELETE FROM oncebox.inbox`)
+	dumped := make(map[string][]bson.D)
+	for _, name := range names {
+		dumped[name] = find[bson.D](b, name, bson.M{})
+	}
+	return func() {
+		require.NoError(b.t, b.mongo.Drop(ctx))
+		b.openMongoDB()
+		for name, documents := range dumped {
+			for _, one := range documents {
+				same := bson.D{one[0]} // its _id
+				_, err := b.mongo.Collection(name).ReplaceOne(ctx, same, one, options.Replace().SetUpsert(true))
+				require.NoError(b.t, err)
+			}
+		}
+	}
 }
 
 func (b *bed) beginRestore() {
@@ -49,7 +78,7 @@ func (b *bed) loseTwenty(since ...role) {
 	b.until("the broker has the acks", func() bool { return b.hasAcked(billing) })
 	p.stop()
 	b.send(10)
-	backup := b.db.Copy(b.t)
+	restore := b.backUp()
 	p = b.start(append(since, role{Name: billing})...)
 	b.send(10)
 	b.handlesFrom(billing, 1)
@@ -57,7 +86,7 @@ func (b *bed) loseTwenty(since ...role) {
 		b.handlesFrom(one.Name, 21)
 	}
 	p.stop()
-	b.restore(backup)
+	restore()
 }
 
 func (b *bed) hasAcked(name string) bool {
@@ -67,17 +96,21 @@ func (b *bed) hasAcked(name string) bool {
 }
 
 func TestRestore_ServicesRewindThemselvesToTheBackup(t *testing.T) {
-	onEach(t, "Kafka NATS UnorderedNATS", func(t *testing.T, b *bed) {
-		b.loseTwenty()
-		b.beginRestore()
-		require.Equal(t, `now wait for the replay of "billing", which must have started since, and not be paused`, b.leftOfRestore())
-		first, second := b.launch(role{Name: billing}), b.launch(role{Name: billing})
-		first.says("consumer has replayed")
-		second.says("consumer has replayed")
-		b.handlesFrom(billing, 1)
-		require.Equal(t, 1, strings.Count(first.String()+second.String(), "consumer is rewound"))
-		require.Equal(t, "the replay is over, so end it once clients have stopped retrying", b.leftOfRestore())
-	})
+	onEach(t, "Kafka NATS UnorderedNATS", rewindsItself)
+}
+
+func TestRestore_OnMongoDB(t *testing.T) { rewindsItself(t, setup(t, onMongoDB)) }
+
+func rewindsItself(t *testing.T, b *bed) {
+	b.loseTwenty()
+	b.beginRestore()
+	require.Equal(t, `now wait for the replay of "billing", which must have started since, and not be paused`, b.leftOfRestore())
+	first, second := b.launch(role{Name: billing}), b.launch(role{Name: billing})
+	first.says("consumer has replayed")
+	second.says("consumer has replayed")
+	b.handlesFrom(billing, 1)
+	require.Equal(t, 1, strings.Count(first.String()+second.String(), "consumer is rewound"))
+	require.Equal(t, "the replay is over, so end it once clients have stopped retrying", b.leftOfRestore())
 }
 
 func TestRestore_ThatIsBegunLateGoesBackToWhereItWasNoticed(t *testing.T) {
