@@ -141,6 +141,10 @@ bench/reconcile: ## Measure oncebox reconcile with a million rows and calls, in 
 	@go build -o .bin/oncebox ./cmd/oncebox
 	@$(ENV) -postgres -- go run ./test/measure/reconcile $(ARGS)
 
+.PHONY: bench/joined
+bench/joined: ## Measure queries outside a handler through the handle of Joined, beside the pool
+	@$(ENV) -postgres -- go test -run '^$$' -bench Joined -benchtime 3s ./test/libraries/databases
+
 .PHONY: bench/limits
 bench/limits: ## Measure each input of docs/limits.md at its usual size and at ten times that, and the worst requests of 1 MiB
 	@go build -o .bin/oncebox ./cmd/oncebox

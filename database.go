@@ -63,6 +63,8 @@ type database struct {
 	owned  bool          // the service closes the pool
 	// backend is set instead of the others for a store that is not Postgres.
 	backend preparer
+	// sql is nil unless the store is on database/sql.
+	sql *sql.DB
 	// onConn calls use with a connection of pgx, or fails with errNoPgx.
 	onConn func(ctx context.Context, use func(*pgx.Conn) error) error
 	// ask reads one text, with any driver.
@@ -139,7 +141,7 @@ func openPool(pool *pgxpool.Pool, config postgres.Config, service Config) (datab
 }
 
 // SQL is Postgres through database/sql, and so through GORM, sqlx and others. The service leaves db open.
-// [Config].Migrate needs the driver of pgx.
+// For repositories that hold their own handle, its [Service.Store] is a *[postgres.SQLStore], which has Joined.
 func SQL(db *sql.DB, config postgres.Config) Database[*sql.Tx] {
 	open := func(service Config) (database, error) { return openSQL(db, config, service) }
 	return Database[*sql.Tx]{open, postgres.SQLTxFrom, func(st baseStore, tx *sql.Tx) store.Appender {
@@ -156,7 +158,7 @@ func openSQL(db *sql.DB, config postgres.Config, service Config) (database, erro
 	ask := func(ctx context.Context, query string, into *string) error {
 		return db.QueryRowContext(ctx, query).Scan(into)
 	}
-	return database{store: st, config: config, ask: ask, onConn: func(ctx context.Context, use func(*pgx.Conn) error) error {
+	return database{store: st, config: config, sql: db, ask: ask, onConn: func(ctx context.Context, use func(*pgx.Conn) error) error {
 		conn, err := db.Conn(ctx)
 		if err != nil {
 			return err
@@ -279,7 +281,7 @@ func (d database) prepare(ctx context.Context, migrate, needsFlow bool) error {
 	})
 	switch {
 	case errors.Is(err, errNoPgx) && migrate:
-		return fmt.Errorf("Migrate: needs the driver of pgx: leave it off, and run `%s`", command)
+		return migrations.UpSQL(ctx, d.sql, options)
 	case errors.Is(err, errNoPgx):
 		return nil // the store's first query names what is missing
 	case err != nil:

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -193,6 +194,9 @@ type core struct {
 
 	places routercheck.Places
 	defers sync.Map // the topics that it defers now
+	loops  loops
+
+	warnedOfIgnored atomic.Bool // see warnOfIgnored
 
 	served          served
 	aroundProcessor atomic.Bool // see warnOfProcessor
@@ -208,6 +212,7 @@ func newCore(st *roles.Store, config Config) *core {
 		config.OnEvent(context.Background(), Event{Consumer: config.Name})
 	}
 	c := &core{roles: st, config: config, identify: config.identify}
+	c.loops.doubt.Store(int32(max(leastDoubt, min(config.Concurrency, math.MaxInt32))))
 	if key, ok := config.Key.(decoded.Keyer); ok {
 		c.typed = true
 		c.identify = key.Identifier(decoded.Functions{Wants: config.Wants, Fingerprint: config.Fingerprint, Version: config.version()})
@@ -234,7 +239,7 @@ func (c *core) engineConfig() engine.Config {
 		OnEvent: func(ctx context.Context, event engine.Event) { own.OnEvent(ctx, eventOf(own.Name, event)) },
 
 		HasFingerprint: own.Fingerprint != nil, HasVersion: own.Version != nil, Selects: own.Wants != nil,
-		TimedKeys: timed(own.Key), OnlyCalls: onlyCalls, Topics: c.places.Topics,
+		TimedKeys: timed(own.Key), OnlyCalls: onlyCalls, Topics: c.topics,
 	}
 	if key, ok := own.Key.(decoded.Keyer); ok {
 		config.HoldsUnread = key.HoldsUnread
@@ -278,7 +283,7 @@ func (c Config) validate(leased *dedup.LeasePolicy) error {
 		wrong = append(wrong, fmt.Errorf("Wait: %v is negative", c.Wait))
 	}
 	if c.Key == nil {
-		wrong = append(wrong, errors.New("Key: missing; it names the intent of a message"))
+		wrong = append(wrong, errors.New("Key: missing; it names the intent of a message, as JSONFields does; a consumer that only gets calls of Do takes NoMessages"))
 	} else if checked, ok := ownKey(c.Key).(checkedKeyer); ok {
 		if err := checked.check(); err != nil {
 			wrong = append(wrong, fmt.Errorf("Key: %w", err))

@@ -18,7 +18,7 @@ import (
 
 // typedHandlers provides the hooks that package cqrs calls instead of a middleware.
 type typedHandlers struct {
-	protect func(at *routercheck.Place, told dispatch, next message.HandlerFunc) message.HandlerFunc
+	protect wrapper
 	of      *core
 }
 

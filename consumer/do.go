@@ -3,6 +3,8 @@ package consumer
 import (
 	"context"
 	"fmt"
+	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,19 +28,53 @@ func WithSent(ctx context.Context, at time.Time) context.Context {
 	return engine.WithSent(ctx, at)
 }
 
-// Do runs fn once for key, for code that does not use Watermill. The context of fn carries the claim's
-// transaction, and writes in it commit with the claim.
+// Do runs fn once for key, for a caller that gets the error itself, such as a request or a command line. The context of fn carries
+// the claim's transaction, and writes in it commit with the claim.
+//
+// For a broker's messages use [Consumer.Deliver]. Do ignores Key, Wants, Fingerprint, Version, Stamp and MaxAttempts of [Config], and
+// stores no failure: after [dedup.Permanent] the next call runs fn again. It logs a warning where that matters.
 //
 // With a nil error, the verdict is Proceed if fn ran and committed, or Replay if an earlier call did.
-// Errors include [ErrBusy] after Config.BusyHold, [ErrFailedBefore], and the error of fn, after which
-// nothing is committed and no attempt is counted. Database failures are retried as for messages.
+// Errors include [ErrBusy] after Config.BusyHold, [ErrFailedBefore] if a message with this key is a dead letter, and the error of
+// fn, after which nothing is committed and no attempt is counted. Database failures are retried as for messages.
 //
 // Use [WithSent], or fn runs again if its claim was swept or lost.
 func (c *Consumer) Do(ctx context.Context, key dedup.Key, fn func(ctx context.Context) error) (dedup.Verdict, error) {
+	c.warnOfIgnored(ctx, Request{})
+	verdict, err := c.do(ctx, key, fn)
+	if err != nil && c.config.Front == "" && !c.observes() && verdict == dedup.Proceed && dedup.ClassOf(err) == dedup.ClassPermanent {
+		c.shared.LogFault(ctx, slog.LevelWarn, "Do keeps nothing of a permanent failure: the next call with its key runs again", "next", adviseDeliver)
+	}
+	return verdict, err
+}
+
+func (c *Consumer) do(ctx context.Context, key dedup.Key, fn func(ctx context.Context) error) (dedup.Verdict, error) {
 	result, outcome := c.engine.Handle(ctx, callOf(ctx, Request{Key: key}, func(ctx context.Context, _ store.Tracking) (store.Answer, error) {
 		return store.Answer{}, fn(ctx)
 	}))
 	return result.Verdict, outcome.Err()
+}
+
+const adviseDeliver = "for a broker's messages call Deliver, which has fingerprints, attempts and dead letters"
+
+// warnOfIgnored names the settings that apply only to messages, once. oncebox's own callers have a Front.
+func (c *core) warnOfIgnored(ctx context.Context, request Request) {
+	if c.config.Front != "" || c.warnedOfIgnored.Load() {
+		return
+	}
+	var ignored []string
+	for name, isSet := range map[string]bool{
+		"Fingerprint": c.config.Fingerprint != nil && request.Fingerprint == dedup.Fingerprint{},
+		"MaxAttempts": c.config.MaxAttempts != DefaultMaxAttempts,
+		"Stamp":       c.config.Stamp != nil, "Version": c.config.Version != nil, "Wants": c.config.Wants != nil,
+	} {
+		if isSet {
+			ignored = append(ignored, name)
+		}
+	}
+	if slices.Sort(ignored); !c.warnedOfIgnored.Swap(true) && len(ignored) > 0 {
+		c.config.Logger.WarnContext(ctx, "Do ignores settings of its consumer", "consumer", c.config.Name, "settings", strings.Join(ignored, ", "), "next", adviseDeliver)
+	}
 }
 
 // callOf describes a call to the engine.
@@ -97,7 +133,7 @@ func (c *Consumer) RunOnce(ctx context.Context, job string, window time.Duration
 		}
 		number++
 	}
-	return c.Do(WithSent(ctx, time.Time{}), dedup.Key{Scope: dedup.Global, ID: dedup.JoinParts(job, window.String(), fmt.Sprint(number))}, fn)
+	return c.do(WithSent(ctx, time.Time{}), dedup.Key{Scope: dedup.Global, ID: dedup.JoinParts(job, window.String(), fmt.Sprint(number))}, fn)
 }
 
 // Request is an intent that is passed to [Leased.Do] instead of arriving as a message.
@@ -126,8 +162,10 @@ type Reply struct {
 // [ErrExpired]; [ErrUnresolved]; [ErrForeignKey]; [store.ErrFlooded]; [dedup.ErrLeaseLost], if another
 // owner took over and the result of fn was discarded; store errors; and the error of fn.
 //
-// Use [WithSent], or fn runs again if its record was swept or lost.
+// Use [WithSent], or fn runs again if its record was swept or lost. Like [Consumer.Do], it ignores the settings that need a
+// message, and makes no dead letter: for a broker's messages use [Leased.Deliver].
 func (l *Leased) Do(ctx context.Context, request Request, fn func(ctx context.Context) (store.Answer, error)) (Reply, error) {
+	l.warnOfIgnored(ctx, request)
 	result, outcome := l.engine.Handle(ctx, callOf(ctx, request, answering(fn)))
 	return Reply(result), outcome.Err()
 }

@@ -52,6 +52,8 @@ func (c *core) newIncoming(msg *message.Message, told dispatch) *incoming {
 	in.Workers, _ = ctx.Value(workersKey{}).(*engine.Workers)
 	if in.arrival == nil {
 		in.arrival, in.Copied = arrivalOfCopy(ctx, msg), true
+	} else if in.arrival.topic != "" {
+		in.Topic, in.Handler = in.arrival.topic, ""
 	}
 	if in.arrival != nil {
 		if in.Arrival = &in.arrival.Arrival; in.arrival.deferral != nil && in.arrival.deferral.of == c {

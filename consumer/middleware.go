@@ -28,6 +28,9 @@ func (c *Consumer) Middleware(next message.HandlerFunc) message.HandlerFunc {
 	return c.wrap(c.newPlace(), dispatch{}, next)
 }
 
+// wrapper is the method wrap of either kind of consumer.
+type wrapper func(at *routercheck.Place, told dispatch, next message.HandlerFunc) message.HandlerFunc
+
 // wrap is Middleware with a given place.
 func (c *Consumer) wrap(at *routercheck.Place, told dispatch, next message.HandlerFunc) message.HandlerFunc {
 	return func(msg *message.Message) ([]*message.Message, error) {

@@ -236,8 +236,11 @@ func (r *run) guarded(ctx context.Context, work func(context.Context) error) err
 	if r.writes == nil {
 		return work(ctx)
 	}
-	_, err := r.writes.Do(consumer.WithSent(ctx, time.Time{}), jobrun.WritesKey(r.at), work)
-	return err
+	_, outcome := engine.TransactionalOf(r.writes).Handle(consumer.WithSent(ctx, time.Time{}), engine.Input{
+		Key: jobrun.WritesKey(r.at),
+		Run: func(ctx context.Context, _ store.Tracking) (store.Answer, error) { return store.Answer{}, work(ctx) },
+	})
+	return outcome.Err()
 }
 
 // failure marks the error of the function or of its writes, by whether the run is to be tried again.

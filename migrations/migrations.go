@@ -2,6 +2,7 @@ package migrations
 
 import (
 	"context"
+	"database/sql"
 	"embed"
 	"errors"
 	"fmt"
@@ -26,7 +27,7 @@ var files embed.FS
 // prefer [Up] or [Print]: their migration 12 also notes which consumers and sagas keep their former rules.
 func FS() fs.FS { return files }
 
-// Options configures [Up], [Status] and [Print].
+// Options configures [Up], [UpSQL], [Status] and [Print].
 type Options struct {
 	// Schema is the schema's name, 1 to 63 bytes. It is created if missing. Defaults to [DefaultSchema].
 	Schema string
@@ -60,21 +61,32 @@ func (s State) Usable() bool { return s.Current >= oldestUsable }
 // most 200 ms for a lock, because other sessions queue behind it. It then backs off, and retries until ctx ends.
 // The statement_timeout of the role or the database does not apply to a migration.
 func Up(ctx context.Context, conn *pgx.Conn, options Options) error {
-	state, err := Status(ctx, conn, options)
+	return up(ctx, onPgx(conn), options)
+}
+
+// UpSQL is [Up] on database/sql, with the driver of pgx or lib/pq. It holds one connection of db until it returns.
+func UpSQL(ctx context.Context, db *sql.DB, options Options) error {
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		return fmt.Errorf("migrate: %w", err)
+	}
+	defer func() { _ = conn.Close() }() // gives it back
+	return up(ctx, onSQL(conn), options)
+}
+
+func up(ctx context.Context, on session, options Options) error {
+	state, err := status(ctx, on, options)
 	if err != nil || !state.Pending() {
 		return err
 	}
-	if err := createSchema(ctx, conn, state.Schema); err != nil {
-		return fmt.Errorf("create schema: %w", err)
-	}
-	migrator, err := migrate.NewMigrator(ctx, conn, qualified(state.Schema, versionTable))
+	all, err := load(state.Schema)
 	if err != nil {
-		return fmt.Errorf("open version table: %w", err)
-	}
-	if err := load(migrator, state.Schema); err != nil {
 		return err
 	}
-	if err := giveWay(ctx, options, func() error { return run(ctx, conn, migrator, state) }); err != nil {
+	if err := createSchema(ctx, on, state.Schema); err != nil {
+		return fmt.Errorf("create schema: %w", err)
+	}
+	if err := giveWay(ctx, options, func() error { return run(ctx, on, all, state) }); err != nil {
 		return fmt.Errorf("migrate: %w", err)
 	}
 	return nil
@@ -82,6 +94,10 @@ func Up(ctx context.Context, conn *pgx.Conn, options Options) error {
 
 // Status returns the migration state without changing anything. It recognises tables created by the SQL of [Print].
 func Status(ctx context.Context, conn *pgx.Conn, options Options) (State, error) {
+	return status(ctx, onPgx(conn), options)
+}
+
+func status(ctx context.Context, on session, options Options) (State, error) {
 	schema, err := options.schema()
 	if err != nil {
 		return State{}, err
@@ -93,14 +109,14 @@ func Status(ctx context.Context, conn *pgx.Conn, options Options) (State, error)
 	state := State{Schema: schema, Latest: len(names)}
 	table := qualified(schema, versionTable)
 	var readable bool // the grants of a service leave it out
-	if err := conn.QueryRow(ctx, `SELECT has_table_privilege(to_regclass($1), 'SELECT') IS TRUE`, table).Scan(&readable); err != nil {
+	if err := on.row(ctx, `SELECT has_table_privilege(to_regclass($1), 'SELECT') IS TRUE`, table).Scan(&readable); err != nil {
 		return State{}, fmt.Errorf("look for version table: %w", err)
 	}
 	if !readable {
-		state.Current, err = made(ctx, conn, schema)
+		state.Current, err = made(ctx, on, schema)
 		return state, err
 	}
-	if err := conn.QueryRow(ctx, `SELECT version FROM `+table).Scan(&state.Current); err != nil {
+	if err := on.row(ctx, `SELECT version FROM `+table).Scan(&state.Current); err != nil {
 		return State{}, fmt.Errorf("read version: %w", err)
 	}
 	return state, nil
@@ -112,32 +128,33 @@ func Print(out io.Writer, options Options) error {
 	if err != nil {
 		return err
 	}
-	migrator, err := migrate.NewMigrator(context.Background(), nil, "")
+	all, err := load(schema)
 	if err != nil {
-		return err
-	}
-	if err := load(migrator, schema); err != nil {
 		return err
 	}
 	if _, err := fmt.Fprintf(out, "CREATE SCHEMA IF NOT EXISTS %s;\n", pgx.Identifier{schema}.Sanitize()); err != nil {
 		return err
 	}
-	for _, migration := range migrator.Migrations {
+	for _, migration := range all {
 		if _, err := fmt.Fprintf(out, "\n-- %s\n\n%s\n", migration.Name, migration.UpSQL); err != nil {
 			return err
 		}
 	}
-	_, err = fmt.Fprintf(out, "\n-- How far the tables are.\n\n%s\n", noteVersion(schema, len(migrator.Migrations)))
+	_, err = fmt.Fprintf(out, "\n-- How far the tables are.\n\n%s\n", noteVersion(schema, len(all)))
 	return err
 }
 
-func load(migrator *migrate.Migrator, schema string) error {
+func load(schema string) ([]*migrate.Migration, error) {
+	migrator, err := migrate.NewMigrator(context.Background(), nil, "")
+	if err != nil {
+		return nil, err
+	}
 	migrator.Data["schema"] = pgx.Identifier{schema}.Sanitize()
 	if err := migrator.LoadMigrations(files); err != nil {
-		return fmt.Errorf("load migrations: %w", err)
+		return nil, fmt.Errorf("load migrations: %w", err)
 	}
 	migrator.Migrations[withContracts-1].UpSQL += fmt.Sprintf(noteLenient, qualified(schema, "consumer_contract"), qualified(schema, "consumer"))
-	return nil
+	return migrator.Migrations, nil
 }
 
 // withContracts is the first migration that release a31056e4 lacks.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	sagaletter "github.com/oncebox/oncebox/internal/sagas/letter"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 )
 
 // Forecasting is the role of a store that predicts what a redrive would do. It locks no rows and works with read-only
@@ -70,7 +71,7 @@ const (
 	AlreadyDone Prospect = "done"
 	// PartlyDone: the intent has failed after a call to a provider that had an effect, or may have.
 	PartlyDone Prospect = "partly_done"
-	// TooOld: the store no longer knows whether the intent took effect.
+	// TooOld: the store does not know whether the intent took effect. It has forgotten, or the handler has written outside of its transaction.
 	TooOld Prospect = "too_old"
 )
 
@@ -181,7 +182,7 @@ func (s Standing) Prospect(letter StoredLetter) (Prospect, time.Time) {
 		return AlreadyDone, time.Time{}
 	case letter.Class == dedup.ClassExpired, letter.Class == dedup.ClassIndeterminate && s.Record == nil, !claimed && s.mayHaveForgotten(letter):
 		return TooOld, time.Time{}
-	case says(sagaletter.ErrOldCommand):
+	case says(sagaletter.ErrOldCommand), s.Record == nil && letter.Class == dedup.ClassPermanent && parked.HasWrittenOutside(letter.Reason):
 		return TooOld, time.Time{}
 	case letter.Class == dedup.ClassInvalidKey:
 		return NoKey, time.Time{}

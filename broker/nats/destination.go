@@ -1,10 +1,12 @@
 package nats
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/destination"
@@ -14,7 +16,8 @@ import (
 
 // Destination names the hosts; see [destination.Named].
 func (c *connection) Destination(context.Context) destination.Broker {
-	return destination.Broker{Kind: destination.NATS, Hosts: destination.Hosts(c.config.URL)} // clusters may be joined under several names
+	addresses := cmp.Or(c.config.URL, strings.Join(c.js.Conn().Opts.Servers, ","), c.js.Conn().Opts.Url)
+	return destination.Broker{Kind: destination.NATS, Hosts: destination.Hosts(addresses)} // clusters may be joined under several names
 }
 
 // mostHeaderBytes is JetStream's limit, less the most that the sink adds.

@@ -5,13 +5,11 @@ package nats
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/url"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -32,26 +30,49 @@ import (
 // Broker is the configuration of NATS. Beyond the permissions of its subscriber and sink, it needs to look up streams
 // by subject.
 type Broker struct {
-	// URL is the server's address, or several separated by commas. Required.
+	// URL is the server's address, or several separated by commas. Required unless JetStream is set.
 	URL string
 	// Options are those of the connection, such as credentials and TLS. It always reconnects without limit, and buffers
 	// nothing meanwhile. Optional.
 	Options []natsgo.Option
+	// JetStream is the program's own client, in place of URL and Options. It may be of another domain, or have an API prefix. The service
+	// leaves its connection open. Connect with MaxReconnects(-1), IgnoreAuthErrorAbort() and ReconnectBufSize(-1). Optional.
+	JetStream jetstream.JetStream
 	// Create creates a stream for each subject that has none: on disk, with one replica, keeping messages for 7 days.
 	Create bool
-	// Subscriber and Sink hold further settings. Conn, URL, Stream, Durable, FilterSubject and StartAt are ignored. Sink.Subject
-	// must be nil.
+	// Subscriber and Sink hold further settings. Conn, JetStream, URL, Durable, FilterSubject and StartAt are ignored. Sink.Subject
+	// must be nil. Subscriber.Stream may name a stream with a mirror or sources, from which the topics are read that no stream takes itself.
 	Subscriber nats.Config
 	Sink       sink.Config
 }
 
-// Connect opens the one connection of the service; see [broker.Broker].
+// Connect opens the one connection of the service, unless it has a JetStream; see [broker.Broker].
 func (b Broker) Connect(_ context.Context, service broker.Service) (broker.Connection, error) {
 	switch {
-	case b.URL == "":
+	case b.JetStream != nil && (b.URL != "" || len(b.Options) > 0):
+		return nil, errors.New("JetStream: is set beside URL or Options; use one")
+	case b.JetStream == nil && b.URL == "":
 		return nil, errors.New("URL: missing; it is like nats://localhost:4222")
 	case b.Sink.Subject != nil:
 		return nil, errors.New("Sink.Subject: a service reads and publishes a topic under one name, or redriven messages would not return")
+	}
+	js, err := b.client()
+	if err != nil {
+		return nil, err
+	}
+	b.Subscriber.JetStream, b.Subscriber.Conn, b.Subscriber.URL = js, nil, ""
+	b.Subscriber.Logger = cmp.Or(b.Subscriber.Logger, watermill.NewSlogLogger(service.Logger))
+	b.Sink.Logger = cmp.Or(b.Sink.Logger, service.Logger)
+	c := &connection{config: b, logger: service.Logger, js: js}
+	if b.Create {
+		c.creator.Create = c.create
+	}
+	return c, nil
+}
+
+func (b Broker) client() (jetstream.JetStream, error) {
+	if b.JetStream != nil {
+		return b.JetStream, nil
 	}
 	conn, err := natsgo.Connect(b.URL, append(slices.Clone(b.Options), natsgo.ReconnectBufSize(-1), natsgo.MaxReconnects(-1), natsgo.IgnoreAuthErrorAbort())...)
 	if _, quotes := errors.AsType[*url.Error](err); quotes {
@@ -66,14 +87,7 @@ func (b Broker) Connect(_ context.Context, service broker.Service) (broker.Conne
 		conn.Close()
 		return nil, fmt.Errorf("reach JetStream: %w", err)
 	}
-	b.Subscriber.Conn, b.Subscriber.URL = conn, ""
-	b.Subscriber.Logger = cmp.Or(b.Subscriber.Logger, watermill.NewSlogLogger(service.Logger))
-	b.Sink.Logger = cmp.Or(b.Sink.Logger, service.Logger)
-	c := &connection{config: b, logger: service.Logger, js: js}
-	if b.Create {
-		c.creator.Create = c.create
-	}
-	return c, nil
+	return js, nil
 }
 
 type connection struct {
@@ -84,60 +98,6 @@ type connection struct {
 	readers topics.Readers
 	// noPeeking has the names of the streams whose messages it may not get by their sequence.
 	noPeeking sync.Map
-}
-
-// createdKeeps is the MaxAge of the streams of Create.
-const createdKeeps = 7 * 24 * time.Hour
-
-var errNoStream = fmt.Errorf("no stream takes this subject: create one, or %w", reach.ErrNoTopic)
-
-// errNoLeader is the answer of a cluster that is starting: "JetStream system temporarily unavailable".
-var errNoLeader = &jetstream.APIError{ErrorCode: 10008}
-
-func (c *connection) streamOf(ctx context.Context, subject string) (jetstream.Stream, error) {
-	name, err := c.js.StreamNameBySubject(ctx, subject)
-	var stream jetstream.Stream
-	if err == nil {
-		stream, err = c.js.Stream(ctx, name)
-	}
-	switch last := c.js.Conn().LastError(); {
-	case err == nil:
-		return stream, nil
-	case errors.Is(err, jetstream.ErrStreamNotFound):
-		return nil, errNoStream
-	case errors.Is(err, errNoLeader), errors.Is(err, natsgo.ErrReconnectBufExceeded):
-		err = reach.Down(err)
-	case reach.IsSilent(err) && errors.Is(last, natsgo.ErrPermissionViolation): // a forbidden request gets no answer
-		err = last
-	}
-	return nil, fmt.Errorf("look up its stream: %w", err)
-}
-
-func (c *connection) create(ctx context.Context, subject string) error {
-	if _, err := c.streamOf(ctx, subject); !errors.Is(err, errNoStream) {
-		return err
-	}
-	_, err := c.js.CreateStream(ctx, jetstream.StreamConfig{Name: streamName(subject), Subjects: []string{subject}, MaxAge: createdKeeps})
-	if err != nil {
-		return fmt.Errorf("create stream: %w", err)
-	}
-	topics.LogCreated(ctx, c.logger, subject)
-	return nil
-}
-
-// streamName is the subject itself if a stream may have that name. Otherwise a digest keeps it apart from others.
-func streamName(subject string) string {
-	name := strings.Map(func(r rune) rune {
-		if r <= ' ' || r > '~' || strings.ContainsRune(`.*>/\`, r) {
-			return '_'
-		}
-		return r
-	}, subject[:min(len(subject), 200)])
-	if name == subject {
-		return name
-	}
-	sum := sha256.Sum256([]byte(subject))
-	return fmt.Sprintf("%s-%x", name, sum[:8])
 }
 
 func (c *connection) Horizon(ctx context.Context, topic string) (time.Duration, error) {
@@ -207,6 +167,8 @@ func (s creating) Publish(ctx context.Context, page outbox.Page) []error {
 }
 
 func (c *connection) Close() error {
-	defer c.js.Conn().Close()
+	if c.config.JetStream == nil {
+		defer c.js.Conn().Close()
+	}
 	return c.readers.Close()
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 )
@@ -33,10 +34,13 @@ const (
 type Config struct {
 	// Conn is the connection to read on. Close leaves it open. Connect with MaxReconnects(-1) and
 	// IgnoreAuthErrorAbort(): otherwise an outage of two minutes, or a password that is wrong for some
-	// seconds, closes the connection permanently, and ends its subscriptions. Required unless URL is set.
+	// seconds, closes the connection permanently, and ends its subscriptions. Required unless JetStream or URL is set.
 	Conn *nats.Conn
+	// JetStream takes the place of Conn for a stream in another domain or account: see jetstream.NewWithDomain and NewWithAPIPrefix.
+	// What is said of Conn holds for its connection.
+	JetStream jetstream.JetStream
 	// URL is the server's address, or several separated by commas. The subscriber opens its own connection,
-	// reconnects indefinitely, even if it is refused, and closes it in Close. Required unless Conn is set.
+	// reconnects indefinitely, even if it is refused, and closes it in Close. Required unless Conn or JetStream is set.
 	URL string
 	// Stream is the name of the stream. If it does not exist, subscriptions wait for it. Required.
 	Stream string
@@ -137,6 +141,9 @@ func (c Config) validate() error {
 	refuse := func(format string, args ...any) { wrong = append(wrong, fmt.Errorf(format, args...)) }
 
 	switch {
+	case c.JetStream != nil && (c.Conn != nil || c.URL != ""):
+		refuse("JetStream: is set beside Conn or URL; use one")
+	case c.JetStream != nil:
 	case c.Conn == nil && c.URL == "":
 		refuse("Conn, URL: one is required")
 	case c.Conn != nil && c.URL != "":

@@ -56,7 +56,7 @@ func newPull(conn *nats.Conn, config Config, longest time.Duration) (*pull, erro
 	}
 	p := &pull{
 		stands: stands,
-		conn:   conn, subject: "$JS.API.CONSUMER.MSG.NEXT." + config.Stream + "." + config.Durable, most: config.Batch,
+		conn:   conn, subject: config.api() + "CONSUMER.MSG.NEXT." + config.Stream + "." + config.Durable, most: config.Batch,
 		answers: make(chan *nats.Msg, 2*config.Batch+10), // with those of a request that seemed lost, and heartbeats
 		closed:  make(chan struct{}), timer: time.NewTimer(pullExpiry),
 	}

@@ -6,6 +6,9 @@ import (
 	"strings"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/oncebox/oncebox/internal/headers"
 )
 
 // right is a permission to publish to a subject, with a harmless message that tests it.
@@ -15,25 +18,34 @@ type right struct {
 	body    string
 }
 
+// api returns the prefix of the subjects of JetStream's API.
+func (c Config) api() string {
+	if c.JetStream == nil {
+		return jetstream.DefaultAPIPrefix
+	}
+	options := c.JetStream.Options()
+	return headers.NATSAPI(options.Domain, options.APIPrefix)
+}
+
 // needs returns the permissions needed to read and ack with an existing durable.
 func (c Config) needs() []right {
 	of := c.Stream + "." + c.Durable
 	ack := "$JS.ACK." + of
 	all := []right{
-		{grant: "$JS.API.STREAM.INFO." + c.Stream},
-		{grant: "$JS.API.CONSUMER.INFO." + of},
-		{grant: "$JS.API.CONSUMER.MSG.NEXT." + of},
+		{grant: c.api() + "STREAM.INFO." + c.Stream},
+		{grant: c.api() + "CONSUMER.INFO." + of},
+		{grant: c.api() + "CONSUMER.MSG.NEXT." + of},
 		{grant: ack + ".>", subject: ack + ".0.0.0.0.0", body: "?"},
 	}
 	if c.OrderingKey != nil { // the server ignores a reset without a reply subject, and refuses to unpin without a group
-		all = append(all, right{grant: "$JS.API.CONSUMER.RESET." + of}, right{grant: "$JS.API.CONSUMER.UNPIN." + of})
+		all = append(all, right{grant: c.api() + "CONSUMER.RESET." + of}, right{grant: c.api() + "CONSUMER.UNPIN." + of})
 	}
 	return all
 }
 
 // creation returns the permission needed to create the durable.
 func (c Config) creation() right {
-	subject := "$JS.API.CONSUMER.CREATE." + c.Stream + "." + c.Durable
+	subject := c.api() + "CONSUMER.CREATE." + c.Stream + "." + c.Durable
 	if c.FilterSubject != "" {
 		subject += "." + c.FilterSubject
 	}

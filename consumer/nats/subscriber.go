@@ -53,7 +53,9 @@ func NewSubscriber(config Config) (*Subscriber, error) {
 	}
 	log := subscription.NewLog(config.Logger, watermill.LogFields{"stream": config.Stream, "durable": config.Durable})
 	conn := config.Conn
-	if conn == nil {
+	if config.JetStream != nil {
+		conn = config.JetStream.Conn()
+	} else if conn == nil {
 		var err error
 		// By default the client closes the connection permanently after 60 tries, or when a server refuses it twice:
 		// a password may be changed there first.
@@ -80,8 +82,10 @@ func refusals(log *subscription.Log) nats.ErrHandler {
 
 func (s *Subscriber) open() error {
 	var err error
-	if s.js, err = jetstream.New(s.conn); err != nil {
-		return fmt.Errorf("use JetStream: %w", err)
+	if s.js = s.config.JetStream; s.js == nil {
+		if s.js, err = jetstream.New(s.conn); err != nil {
+			return fmt.Errorf("use JetStream: %w", err)
+		}
 	}
 	if s.durable, err = openDurable(context.Background(), s.js, s.config, s.log); isMissing(err) {
 		return nil
@@ -93,7 +97,7 @@ func isMissing(err error) bool { return errors.Is(err, jetstream.ErrStreamNotFou
 
 // release closes the connection if it is the subscriber's own.
 func (s *Subscriber) release() {
-	if s.config.Conn == nil {
+	if s.config.URL != "" {
 		s.conn.Close()
 	}
 }

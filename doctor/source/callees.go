@@ -12,7 +12,9 @@ import (
 type program struct {
 	*syntax.Program
 	find finder
-	seen map[ast.Node]int
+	// joins is that of a [folder].
+	joins bool
+	seen  map[ast.Node]int
 }
 
 // claimsInTransaction reports whether node makes a consumer whose handlers have a transaction, or is a file that may.
@@ -22,8 +24,8 @@ func (f file) claimsInTransaction(node ast.Node) bool {
 }
 
 // poolBelowHandlers finds the uses of a pool in all that handlers call.
-func poolBelowHandlers(read *syntax.Program, find finder) {
-	p := program{Program: read, find: find, seen: make(map[ast.Node]int)}
+func poolBelowHandlers(read *syntax.Program, joins bool, find finder) {
+	p := program{Program: read, find: find, joins: joins, seen: make(map[ast.Node]int)}
 	for _, in := range read.Packages {
 		for _, f := range in.Files {
 			syntax.Each(f.File, func(node ast.Node) {
@@ -88,7 +90,7 @@ func (p program) usesPool(call ast.Expr, in *syntax.Frame) bool {
 		case *ast.SelectorExpr:
 			methods, call = slices.Insert(methods, 0, part.Sel.Name), part.X
 			on := syntax.Value{Expr: call, In: in}
-			if slices.ContainsFunc(clients, func(one client) bool { return one.reaches(methods) && p.isPool(on, one) }) {
+			if slices.ContainsFunc(clients, func(one client) bool { return one.reaches(methods, p.joins) && p.isPool(on, one) }) {
 				return true
 			}
 		default:

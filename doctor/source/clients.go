@@ -3,6 +3,9 @@ package source
 import (
 	"go/ast"
 	"slices"
+	"strings"
+
+	"github.com/oncebox/oncebox/internal/design/syntax"
 )
 
 // client describes a database library's handle on a connection pool.
@@ -17,6 +20,8 @@ type client struct {
 	either bool
 	// joins is the method that binds a call chain to a transaction.
 	joins string
+	// takesContext is set if it is on database/sql, and those methods always take a context.
+	takesContext bool
 }
 
 var (
@@ -48,17 +53,34 @@ var clients = []client{
 		opens: []string{"Connect", "ConnectContext", "MustConnect", "MustOpen", "NewDb", "Open"},
 	},
 	{
-		module: "github.com/uptrace/bun", kind: "DB", opens: []string{"NewDB"}, chained: true, joins: "Conn",
+		module: "github.com/uptrace/bun", kind: "DB", opens: []string{"NewDB"}, chained: true, joins: "Conn", takesContext: true,
 		runs: slices.Concat(runsOfSQL, []string{"Count", "Exists", "RunInTx", "Scan", "ScanAndCount"}),
 	},
 	{module: "gorm.io/gorm", kind: "DB", opens: []string{"Open"}, runs: runsOfGORM, chained: true, either: true},
-	{module: ".../ent", kind: "Client", opens: []string{"NewClient", "Open"}, runs: runsOfEnt, chained: true, either: true}, // generated per program
+	{module: ".../ent", kind: "Client", opens: []string{"NewClient", "Open"}, runs: runsOfEnt, chained: true, either: true, takesContext: true}, // generated per program
 }
 
 // reaches reports whether this chain of method calls uses the client's pool.
-func (c client) reaches(methods []string) bool {
+func (c client) reaches(methods []string, programJoins bool) bool {
 	last := len(methods) - 1
+	if programJoins && c.canJoin(methods) {
+		return false
+	}
 	return last >= 0 && (last == 0 || c.chained) && slices.Contains(c.runs, methods[last]) && !(c.joins != "" && slices.Contains(methods, c.joins))
+}
+
+// callsJoined reports whether node asks a store for the handle that joins a handler's transaction.
+func (f file) callsJoined(node ast.Node) bool {
+	call, is := node.(*ast.CallExpr)
+	return is && syntax.Method(call) == "Joined" && len(call.Args) == 0 && f.Imported(oncebox+"/store/postgres")
+}
+
+// canJoin reports whether that handle would take this chain of method calls into the transaction: it is of database/sql, and has a context.
+func (c client) canJoin(methods []string) bool {
+	hasContext := func(name string) bool {
+		return strings.HasSuffix(name, "Context") || strings.HasPrefix(strings.TrimPrefix(name, "Must"), "Begin") || strings.HasPrefix(name, "Conn")
+	}
+	return c.takesContext || c.kind != "Pool" && slices.ContainsFunc(methods, hasContext)
 }
 
 // pool is a named client.

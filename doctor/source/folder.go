@@ -15,7 +15,11 @@ const (
 )
 
 // folder holds the non-test Go files of a directory.
-type folder struct{ syntax.Folder }
+type folder struct {
+	syntax.Folder
+	// joins means that the program has the handle of SQLStore.Joined.
+	joins bool
+}
 
 // file is a parsed file with its imports.
 type file struct{ syntax.File }

@@ -14,7 +14,7 @@ var poolRule = doctor.Rule{
 	Name: "pool-in-handler", Severity: doctor.Risky,
 	Means:  "A handler uses a pool instead of its claim's transaction",
 	Hurts:  "Its writes commit without the claim, so a redelivery repeats them. It deadlocks when handlers hold all connections",
-	Remedy: "Write through postgres.TxFrom (or SQLTxFrom); postgres.GuardPool catches this mistake in tests. Leased and unprotected handlers may use the pool: ignore this for them",
+	Remedy: "Write through postgres.TxFrom (or SQLTxFrom), or pass the context to a handle of SQLStore.Joined; postgres.GuardPool catches this mistake in tests. Leased and unprotected handlers may use the pool: ignore this for them",
 }
 
 func handlerChecks() []check { return []check{{poolRule, poolInHandler}} }
@@ -71,7 +71,7 @@ func (f file) given(call *ast.CallExpr) (handlers []ast.Expr, sure bool) {
 	}
 	served := f.Imported(oncebox) && syntax.Method(call) == "Endpoint" && len(call.Args) == 2
 	typed := served || strings.HasSuffix(f.Named(by, watermillCQRS), "Handler")
-	once := f.Imported(oncebox+"/consumer") && (syntax.Method(call) == "Do" || syntax.Method(call) == "RunOnce")
+	once := f.Imported(ofConsumer) && slices.Contains([]string{"Deliver", "Do", "RunOnce"}, syntax.Method(call))
 	if !typed && !once || len(call.Args) == 0 {
 		return nil, false
 	}
@@ -112,13 +112,13 @@ func poolInHandler(in folder, find finder) {
 	})
 	in.each(func(f file, node ast.Node) {
 		for _, handler := range f.handles(node) {
-			f.findPools(handler, known, find)
+			f.findPools(handler, known, in.joins, find)
 		}
 	})
 }
 
-func (f file) findPools(handler *ast.FuncLit, known map[string][]client, find finder) {
-	own := f.own(handler.Type, handler.Body, known)
+func (f file) findPools(handler *ast.FuncLit, known map[string][]client, joins bool, find finder) {
+	own := f.own(handler.Type, handler.Body, known, joins)
 	syntax.Each(handler.Body, func(below ast.Node) {
 		call, is := below.(*ast.CallExpr)
 		if !is {
@@ -130,7 +130,7 @@ func (f file) findPools(handler *ast.FuncLit, known map[string][]client, find fi
 			if local, declared := own[name]; declared && i == 0 {
 				meant = local
 			}
-			if slices.ContainsFunc(f.likely(meant), func(one client) bool { return one.reaches(names[i+1:]) }) {
+			if slices.ContainsFunc(f.likely(meant), func(one client) bool { return one.reaches(names[i+1:], joins) }) {
 				find(below, "%s.%s", name, names[len(names)-1])
 				return
 			}
@@ -139,8 +139,8 @@ func (f file) findPools(handler *ast.FuncLit, known map[string][]client, find fi
 }
 
 // own maps the names that a handler declares to the pools that they refer to, if any.
-func (f file) own(kind *ast.FuncType, body *ast.BlockStmt, known map[string][]client) map[string][]client {
-	joined := syntax.Some(body, func(node ast.Node) bool { // GORM in the claim's transaction
+func (f file) own(kind *ast.FuncType, body *ast.BlockStmt, known map[string][]client, joins bool) map[string][]client {
+	joined := joins || syntax.Some(body, func(node ast.Node) bool { // GORM in the claim's transaction
 		set, is := node.(*ast.SelectorExpr)
 		return is && set.Sel.Name == "ConnPool"
 	})

@@ -22,7 +22,7 @@ type check struct {
 type finder func(at ast.Node, format string, args ...any)
 
 func checks() []check {
-	return slices.Concat(kafkaChecks(), brokerChecks(), keyChecks(), handlerChecks(), cqrsChecks())
+	return slices.Concat(kafkaChecks(), brokerChecks(), ackChecks(), keyChecks(), handlerChecks(), cqrsChecks())
 }
 
 // Rules returns the rules that [Scan] checks, most severe first.
@@ -43,7 +43,8 @@ func Rules() (rules []doctor.Rule) {
 func Scan(folders ...string) ([]doctor.Finding, error) {
 	var findings []doctor.Finding
 	var failed []error
-	claims := false
+	var all []folder
+	claims, joins := false, false
 	for _, name := range folders {
 		dirs, err := syntax.Expand(name)
 		if err != nil {
@@ -51,14 +52,18 @@ func Scan(folders ...string) ([]doctor.Finding, error) {
 		}
 		for _, dir := range dirs {
 			read, err := syntax.Parse(token.NewFileSet(), dir)
-			failed = append(failed, err)
-			findings = append(findings, folder{read}.examine()...)
-			claims = claims || folder{read}.some(file.claimsInTransaction)
+			one := folder{Folder: read}
+			all, failed = append(all, one), append(failed, err)
+			claims, joins = claims || one.some(file.claimsInTransaction), joins || one.some(file.callsJoined)
 		}
+	}
+	for _, one := range all {
+		one.joins = joins
+		findings = append(findings, one.examine()...)
 	}
 	if claims {
 		read, _ := syntax.Load(folders...) // the same files have failed above
-		poolBelowHandlers(read, record(&findings, poolRule, read.Positions))
+		poolBelowHandlers(read, joins, record(&findings, poolRule, read.Positions))
 	}
 	rules := Rules()
 	place := func(of doctor.Finding) int {

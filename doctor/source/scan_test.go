@@ -66,3 +66,37 @@ func TestScan_LeavesOutWhatTheGoCommandDoes(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, findings, "testdata is below")
 }
+
+func TestScan_TakesStatementsWithAContextForJoinedIfTheProgramHasThatHandle(t *testing.T) {
+	t.Parallel()
+	const program = `package main
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/store/postgres"
+)
+
+func run(ctx context.Context, db *sql.DB, st *postgres.SQLStore) {
+	%s
+	billing, _ := consumer.New(st, consumer.Config{})
+	_ = billing.Deliver(ctx, consumer.Delivery{}, func(ctx context.Context) error {
+		db.ExecContext(ctx, "INSERT")
+		db.Exec("UPDATE")
+		return nil
+	})
+}`
+	for wiring, want := range map[string][]string{"": {"main.go:15", "main.go:16"}, "db = st.Joined()": {"main.go:16"}} {
+		dir := t.TempDir()
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), fmt.Appendf(nil, program, wiring), 0o600))
+		findings, err := source.Scan(dir)
+		require.NoError(t, err)
+		var found []string
+		for _, one := range findings {
+			found = append(found, filepath.Base(one.Subject))
+		}
+		require.Equal(t, want, found)
+	}
+}

@@ -182,6 +182,12 @@ type Holder interface{ engineHandle() Handle }
 // CoreOf returns the engine of a consumer.
 func CoreOf(consumer Holder) *Core { return consumer.engineHandle().core }
 
+// TransactionalOf returns the engine of a transactional consumer, and nil for any other.
+func TransactionalOf(consumer Holder) *Transactional {
+	transactional, _ := consumer.engineHandle().machine.(*Transactional)
+	return transactional
+}
+
 // LeasedOf returns the engine of a leased consumer, and nil for any other.
 func LeasedOf(consumer Holder) *Leased {
 	leased, _ := consumer.engineHandle().machine.(*Leased)

@@ -3,7 +3,7 @@
 //
 // An entrance describes a message or a call in an [Input], and gets its [Outcome].
 //
-//	middleware, service, Lambda ─┐                      ┌─ [Transactional] one message or a batch   ─┐
+//	router, Deliver, service ────┐                      ┌─ [Transactional] one message or a batch   ─┐
 //	Do, Perform, jobs, sagas ────┼─► Input ─► admit ─► ─┼─ [Leased]        an effect outside         ├─► store
 //	HTTP guards ─────────────────┘                      └─ [Endpoint]      a request and its answer ─┘
 //

@@ -300,6 +300,7 @@ func (c *Transactional) handleNew(ctx context.Context, b *batch, through int, tx
 		err = c.within(ctx, handlerCtx, d, tx, c.inLineage(b, tx, b.all[done:done+1], d.run))
 		if err == nil {
 			if last, err = tx.Done(d.number); err != nil {
+				end(nil) // the rollback would wait for a statement that a goroutine of the handler still runs
 				_ = tx.Rollback(ctx)
 			}
 		}

@@ -31,7 +31,7 @@ const SQSLimit = "sqs_size_limit"
 // identifying is the metadata of a delivery that is the same on each redelivery, so that a program may have made a key of it.
 var identifying = []string{
 	"kafka_topic", "kafka_partition", "kafka_offset", "kafka_timestamp", "nats_stream", "nats_sequence", "nats_timestamp", "nats_msg_id",
-	"amqp_message_id", "amqp_timestamp", "sqs_message_id", "sqs_timestamp",
+	"amqp_message_id", "amqp_timestamp", "sqs_message_id", "sqs_timestamp", NATSMsgID,
 }
 
 // Original returns the value of [Copy].Original for a message, which may be a copy itself.
@@ -78,8 +78,19 @@ func IsOfDelivery(name string) bool {
 		slices.ContainsFunc(ofDeliveries, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 
+// Headers that consumer.Deliver gets as they are on the wire.
+const (
+	// UUID is where Watermill's publishers and the sinks put a message's ID, on every broker.
+	UUID = "_watermill_message_uuid"
+	// NATSMsgID is the ID by which JetStream drops duplicates.
+	NATSMsgID = "Nats-Msg-Id"
+)
+
+// SentKey is the metadata for an ordering key on any broker.
+const SentKey = "oncebox_ordering_key"
+
 // Metadata in which brokers and sinks put the ordering key of a message.
-var orderingKeys = []string{"kafka_key", "Oncebox-Ordering-Key", "oncebox_ordering_key", "sqs_group"}
+var orderingKeys = []string{"kafka_key", "Oncebox-Ordering-Key", SentKey, "sqs_group"}
 
 // OrderingKey returns the ordering key that a message with this metadata was sent with, or "".
 func OrderingKey(from map[string]string) string {

@@ -1,6 +1,7 @@
 package headers
 
 import (
+	"cmp"
 	"maps"
 	"net/url"
 	"strings"
@@ -42,6 +43,14 @@ func NATSSubjectFault(subject string) string {
 		return "is a request to the server"
 	}
 	return ""
+}
+
+// NATSAPI returns the prefix of the subjects of JetStream's API, for the options of a client. Both may be empty.
+func NATSAPI(domain, prefix string) string {
+	if domain != "" {
+		return "$JS." + domain + ".API."
+	}
+	return strings.TrimSuffix(cmp.Or(prefix, "$JS.API"), ".") + "."
 }
 
 // NATSSize returns how many bytes the sink sends for a header.

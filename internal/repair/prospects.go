@@ -157,6 +157,8 @@ func WordsFor(one store.Forecast) Words {
 		return Words{WordsOf(store.TooOld).Short, "The consumer could not read it, and a readable copy may have run since. Fix the consumer, and check whether the effect exists."}
 	case one.Prospect == store.Runs && one.Letter.Reason == parked.FailedBefore:
 		return Words{WordsOf(store.Runs).Short, "It is a copy of a message that has failed for good, and fails in the same way unless that cause is fixed. Look at the first letter of its claim. If you have dealt with that one, drop this."}
+	case one.Prospect == store.TooOld && parked.HasWrittenOutside(one.Letter.Reason):
+		return Words{"will stay: has written outside its transaction", "Those writes may have committed, and a run would repeat them. Take them back, and fix the handler first."}
 	case isOldCommand(one):
 		return Words{"will stay: too old to run", "Its compensation may have come, and been forgotten. Drop it. If its saga still waits for it, retry the saga."}
 	case sagaletter.Says(one.Letter.Reason, sagaletter.ErrContradicts):

@@ -63,6 +63,7 @@ var Postgres = Codes{
 	{"57P02", Start, ""}, // it has crashed
 	{"57P03", Start, ""}, // it starts
 	{"58", Handler | Transaction | Sink, "disk of the database failed"},
+	{"XX000", Start, ""}, // the proxies of Neon and Supabase have it for a database that is away, and for a full pool
 }
 
 // Redis has the first words of errors. See https://redis.io/docs/latest/develop/reference/errors/

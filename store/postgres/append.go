@@ -265,7 +265,18 @@ func (a sqlTxAppender) Append(ctx context.Context, messages ...store.Message) er
 	if err := a.store.checkMessages(messages); err != nil || rebuild.Mutes(ctx) {
 		return err
 	}
+	if handlers, is := ctx.Value(sqlTxKey{}).(*handlerTx); is && a.store.joins.Load() { // a.tx may be a savepoint in it
+		return a.store.appendNow(ctx, a.tx, handlers.assign(ctx, messages))
+	}
 	return a.store.appendNow(ctx, a.tx, withIDs(messages))
+}
+
+// assign gives messages the IDs that they have in each run of the handler.
+func (t *handlerTx) assign(ctx context.Context, messages []store.Message) []store.Message {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.outgoing.sent = true
+	return rebuild.Assign(ctx, &t.outgoing.ids, messages)
 }
 
 func (s *SQLStore) appendNow(ctx context.Context, tx *sql.Tx, messages []store.Message) error {

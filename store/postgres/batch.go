@@ -195,6 +195,7 @@ func (b *batch) Context(parent context.Context, claim int) context.Context {
 	if outer, _ := parent.Value(txKey{}).(*managedTx); outer == nil || outer.shared != &b.shared {
 		parent = b.holder.stoppable(parent)
 	}
+	b.ownLock.watchBatch(parent, &b.store.ledger, b.use, b.claims[claim].ID)
 	return context.WithValue(b.watch(parent, &b.shared.signs), txKey{}, &b.shared.handlers[claim])
 }
 

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,7 +20,7 @@ import (
 // Begin opens a unit of work and takes the claim in it, in one round trip; see [store.Inbox].
 func (s *Store) Begin(ctx context.Context, claim store.Claim) (store.Unit, *store.Held, error) {
 	consumer, err := s.claimant(ctx, claim)
-	if err != nil {
+	if err = cmp.Or(err, s.refuseRepeat(claim.ID)); err != nil {
 		return nil, nil, err
 	}
 	if held := s.lookUp(ctx, claim, consumer); held != nil {

@@ -49,7 +49,7 @@ func (u *unit) goOn(claim store.Claim) *claimAhead {
 	if db.IsStrict(u.level) || db.IsStrict(claim.Isolation) { // AND CHAIN keeps the level, and such a claim is looked up first
 		return nil
 	}
-	if claim.Entity != ([16]byte{}) { // it may have to wait for its entity, and so would the answer to COMMIT
+	if claim.Entity != ([16]byte{}) || s.waited.Has(claim.ID) { // it may have to wait for its entity, and so would the answer to COMMIT
 		return nil
 	}
 	// Invariant: the transaction handle only wraps the connection. COMMIT bypasses it, so it stays usable.

@@ -146,6 +146,8 @@ func (l *ledger) claimantOfAll(ctx context.Context, claims []store.Claim) (*db.R
 			err = fmt.Errorf("claim: Consumer: %s is not that of the others", one.Consumer.Name)
 		case one.Consumer.Shadow:
 			err = fmt.Errorf("claim: Consumer.Shadow: %s only observes, and takes its claims one by one", one.Consumer.Name)
+		case l.waited.Has(one.ID):
+			err = errOwnLock
 		default:
 			err = checkClaim(one)
 		}

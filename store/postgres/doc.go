@@ -10,7 +10,7 @@
 //	tx.go        the handler writes: TxFrom; queue.go and append.go hold back what can wait for COMMIT
 //	unit.go      Commit or Rollback; commit.go is the last round trip
 //	failure.go   a failed run is counted, or the message is dead-lettered
-//	sql.go       the same on database/sql
+//	sql.go       the same on database/sql; joined.go is the handle for repositories, and internal/joined its driver
 //
 // All else is in parts below internal, each with its own SQL:
 //

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/sqltext"
@@ -33,7 +34,7 @@ var (
 	// errClosed follows a call of Commit or Rollback on database/sql, which then refuses all statements.
 	errClosed = fmt.Errorf("the handler ended it: %w", store.ErrManagedTx)
 	// errEnded follows a statement that has ended the transaction. It allows no retry, which would repeat the later writes.
-	errEnded = dedup.Permanent(fmt.Errorf("%w; some of its writes may have committed, so check them before it runs again", errClosed))
+	errEnded = dedup.Permanent(fmt.Errorf("%w; some of its writes %s, so check them before it runs again", errClosed, parked.MayHaveCommitted))
 )
 
 // refusal is the error of a statement that would end the transaction.
@@ -145,6 +146,7 @@ func (t *handlerTx) guard(ctx context.Context) {
 // stillOpen keeps the store from writing outside of a transaction that its handler has ended. It needs a round trip
 // unless the driver shows the state of the connection. Its caller holds the mutex.
 func (t *handlerTx) stillOpen(ctx context.Context) error {
+	t.savepoints.Cross()
 	if t.guarded.Load() && !t.ended {
 		known := false
 		t.unit.onPgx(func(conn *pgconn.PgConn) { known, t.ended = true, conn.TxStatus() == 'I' })
@@ -162,7 +164,7 @@ func (t *handlerTx) stillOpen(ctx context.Context) error {
 
 // wasEnded reports whether a handler that has failed has ended the transaction by a statement before.
 func (u *sqlUnit) wasEnded(ctx context.Context) bool {
-	if _, busy := u.Done(0); busy != nil || !u.tx.guarded.Load() {
+	if u.isBusy() || !u.tx.guarded.Load() {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), db.DefaultEndTimeout)

@@ -10,6 +10,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/namespace"
+	"github.com/oncebox/oncebox/internal/repeats"
 	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store/postgres/internal/admin"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
@@ -58,6 +59,7 @@ type ledger struct {
 	unrelayed *unrelayed
 	roles     *roles
 	setbacks  *setbacks
+	waited    *repeats.Counts[dedup.ClaimID] // see ownLock
 	seats     *seats
 	watchdog  *watchdog
 	blockers  *blockers
@@ -73,7 +75,7 @@ func (l *ledger) open(config Config, from db.Source, carried func(context.Contex
 	l.sql, l.carried, l.nothingDistributed = newStatements(l.db.In), carried, config.NothingDistributed
 	l.gists, l.lookups, l.roles, l.setbacks = new(sqltext.Gists), newLookups(), new(roles), new(setbacks)
 	l.bell, l.sagaBell, l.unrelayed, l.seats = bell.New(), bell.New(), newUnrelayed(config.Logger), new(seats)
-	l.watchdog, l.blockers = &watchdog{db: l.db, watched: make(map[*holder]bool)}, new(blockers)
+	l.watchdog, l.blockers, l.waited = &watchdog{db: l.db, watched: make(map[*holder]bool)}, new(blockers), new(repeats.Counts[dedup.ClaimID])
 
 	l.relayPart = relay.New(l.db)
 	l.recordPart = records.New(l.db, config.Logger)

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
@@ -61,6 +63,8 @@ func (u *unit) Fault(ctx context.Context, err error) error {
 		return nil
 	case u.wasEnded(ctx):
 		return errEnded
+	case u.hasWaitedForItself(ctx, err):
+		return u.ownLock.found()
 	case denied && db.Classify(err).Counted():
 		return errRoleUnchecked
 	case !refusedWrite(err), !u.couldWrite():
@@ -114,6 +118,8 @@ func (u *sqlUnit) Fault(ctx context.Context, err error) error {
 	switch replaced := u.ignoredConflict(); { // the next statement would hide it
 	case u.wasEnded(ctx):
 		return errEnded
+	case pgconn.Timeout(err) && !u.isBusy() && u.ownLock.look(ctx, db.SQLSession{On: u.tx.Tx}):
+		return u.ownLock.found()
 	case replaced != nil:
 		return replaced
 	case u.unchecked.Load() && db.Classify(err).Counted():

@@ -48,13 +48,17 @@ func (s *signs) ofCaller() (sign *atomic.Bool) {
 	}
 	var callers [24]uintptr
 	frames := runtime.CallersFrames(callers[:runtime.Callers(3, callers[:])])
+	caller := "" // past the contexts around this one
 	for more := true; more; {
 		var frame runtime.Frame
-		frame, more = frames.Next()
+		if frame, more = frames.Next(); caller == "" && !strings.HasSuffix(frame.Function, ".Done") {
+			caller = frame.Function
+		}
+		byDriver := !strings.HasPrefix(caller, "database/sql.") // that itself also calls Done for the handle of Joined
 		switch name := frame.Function; {
 		case strings.HasPrefix(name, ownPackage+"."), strings.HasPrefix(name, ownPackage+"/"):
 			return nil
-		case name == ofPgxPool+"Exec", name == ofPgxPool+"CopyFrom", name == ofSQLPool+"ExecContext":
+		case name == ofPgxPool+"Exec", name == ofPgxPool+"CopyFrom", name == ofSQLPool+"ExecContext" && byDriver:
 			sign = &s.wrote
 		case sign == nil && (name == ofPgxPool+"Acquire" || name == ofSQLPool+"conn"):
 			sign = &s.borrowed

@@ -20,6 +20,7 @@ import (
 	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/joined"
 )
 
 // SQLStore stores claims and an outbox in Postgres through database/sql. It works with any Postgres
@@ -31,6 +32,8 @@ import (
 type SQLStore struct {
 	ledger
 	pool *sql.DB
+	// joins is set by [SQLStore.Joined].
+	joins atomic.Bool
 
 	logger   *slog.Logger
 	warnings *logs.Tally
@@ -50,7 +53,7 @@ func NewSQL(db *sql.DB, config Config) (*SQLStore, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open store: %w", err)
 	}
-	return newSQLStore(db, config), nil
+	return newSQLStore(joined.PoolOf(db), config), nil
 }
 
 func newSQLStore(pool *sql.DB, config Config) *SQLStore {
@@ -67,6 +70,8 @@ type handlerTx struct {
 	unit  *sqlUnit  // nil: of WithSQLTx
 	batch *sqlBatch // nil: it has a transaction of its own
 	roles *roles    // nil: of WithSQLTx
+
+	savepoints *joined.Savepoints
 
 	used    atomic.Bool // by the store, for a handler
 	guarded atomic.Bool // see refuseCommit; set under mu
@@ -95,8 +100,12 @@ func (t *handlerTx) incomplete() error {
 
 // close seals the transaction against further messages.
 func (t *handlerTx) close() {
+	unfinished := t.savepoints.Unfinished() // the mutex would wait for a goroutine's statement
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if !t.outgoing.closed {
+		t.dropped = cmp.Or(t.dropped, unfinished)
+	}
 	t.outgoing.closed = true
 }
 
@@ -135,7 +144,7 @@ func SQLTxFrom(ctx context.Context) (*sql.Tx, error) {
 // Begin opens a unit of work and takes the claim in it; see [store.Inbox].
 func (s *SQLStore) Begin(ctx context.Context, claim store.Claim) (store.Unit, *store.Held, error) {
 	consumer, err := s.claimant(ctx, claim)
-	if err != nil {
+	if err = cmp.Or(err, s.refuseRepeat(claim.ID)); err != nil {
 		return nil, nil, err
 	}
 	if held := s.lookUp(ctx, claim, consumer); held != nil {
@@ -176,7 +185,7 @@ func (s *SQLStore) beginUnit(ctx context.Context, claim dedup.ClaimID, consumer 
 		tx, err := beginOn(ctx, conn, level)
 		if err == nil {
 			u := s.newUnit(tx, claim)
-			u.conn, u.use, u.level = conn, &consumer.Use, level
+			u.conn, u.use, u.level, u.savepoints.Level = conn, &consumer.Use, level, level
 			if db.IsStrict(level) {
 				u.earlier, _ = u.lastError()
 			}
@@ -214,7 +223,7 @@ func beginOn(ctx context.Context, on interface {
 
 func (s *SQLStore) newUnit(tx *sql.Tx, claim dedup.ClaimID) *sqlUnit {
 	u := &sqlUnit{store: s}
-	u.tx = &handlerTx{Tx: tx, unit: u, roles: s.roles, outgoing: outgoing{ids: store.MessageIDs{Claim: claim, Repeats: true}}}
+	u.tx = &handlerTx{Tx: tx, unit: u, roles: s.roles, savepoints: &u.savepoints, outgoing: outgoing{ids: store.MessageIDs{Claim: claim, Repeats: true}}}
 	return u
 }
 
@@ -228,6 +237,8 @@ type sqlUnit struct {
 	ended bool
 	signs signs
 	strayWrites
+	ownLock    ownLock
+	savepoints joined.Savepoints
 
 	unchecked atomic.Bool // see errRoleUnchecked
 
@@ -243,6 +254,7 @@ type sqlUnit struct {
 // release gives the connection of a consumer's unit back, or closes it if it is [db.Useless].
 func (u *sqlUnit) release() {
 	lent.Delete(u.tx.Tx)
+	u.ownLock.stop()
 	if u.conn != nil && u.useless {
 		db.Discard(context.Background(), u.conn)
 	}
@@ -270,13 +282,20 @@ func (u *sqlUnit) onPgx(look func(conn *pgconn.PgConn)) {
 var errRowsOpen = errors.New("commit: the handler left rows open; close them before it returns")
 
 // Done looks for open rows before the end of the handler's context closes them, sooner or later; see [store.Unit].
+// So it does for what else the handler has left unfinished.
 func (u *sqlUnit) Done(int) (last bool, err error) {
-	u.onPgx(func(conn *pgconn.PgConn) {
-		if conn.IsBusy() {
-			err = errRowsOpen
-		}
-	})
-	return false, err
+	if err := u.savepoints.Unfinished(); err != nil {
+		return false, fmt.Errorf("commit: %w", err)
+	}
+	if u.isBusy() {
+		return false, errRowsOpen
+	}
+	return false, nil
+}
+
+func (u *sqlUnit) isBusy() (busy bool) {
+	u.onPgx(func(conn *pgconn.PgConn) { busy = conn.IsBusy() })
+	return busy
 }
 
 // broke is given an error of the transaction. It returns another if the handler keeps breaking its connection.
@@ -290,6 +309,7 @@ func (u *sqlUnit) broke(err error) error {
 
 // Context returns parent with the transaction in it.
 func (u *sqlUnit) Context(parent context.Context) context.Context {
+	u.ownLock.watch(parent, &u.store.ledger, u.use, u.tx.outgoing.ids.Claim)
 	return context.WithValue(u.watch(parent, &u.signs), sqlTxKey{}, u.tx)
 }
 
@@ -301,7 +321,7 @@ func (u *sqlUnit) Commit(ctx context.Context) error {
 	if u.turn.Stale {
 		u.unwatch()
 	}
-	err := u.finish(ctx)
+	err := u.ownLock.explain(u.finish(ctx))
 	if u.unchecked.Load() && errors.Is(err, store.ErrAborted) {
 		return ownFault(errRoleUnchecked, err)
 	}
@@ -389,7 +409,7 @@ func (u *sqlUnit) Rollback(ctx context.Context) error {
 	if err == nil || errors.Is(err, sql.ErrTxDone) {
 		return nil
 	}
-	return u.broke(db.Unavailable("roll back", err))
+	return u.ownLock.explain(u.broke(db.Unavailable("roll back", err)))
 }
 
 // AllInUse returns the connection limit of db if it is reached, and otherwise 0; see [store.Advising].

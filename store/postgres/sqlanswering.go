@@ -57,13 +57,13 @@ func (u *sqlUnit) lastError() (last serverError, known bool) {
 // failure rolls the handler's writes back, if it has to ask the server.
 func (u *sqlUnit) failure(ctx context.Context) error {
 	last, known := u.lastError() // the next statement may replace it
-	switch _, busy := u.Done(0); {
+	switch busy := u.isBusy(); {
 	case u.wasEnded(ctx):
 		return errEnded
 	case u.unchecked.Load():
 		return errMayHaveSwitched
-	case busy != nil, !u.tx.guarded.Load() && !u.tx.used.Load(), known && last.at == u.earlier.at:
-		return nil //nolint:nilerr // open rows are not the cause of a failure
+	case busy, !u.tx.guarded.Load() && !u.tx.used.Load(), known && last.at == u.earlier.at:
+		return nil // open rows are not the cause of a failure
 	case !known, last.Code == db.InFailedTransaction: // a later statement of the handler has hidden the cause
 		return u.unseenFailure(ctx)
 	case !isTrouble(&last.PgError):

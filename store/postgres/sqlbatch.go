@@ -103,7 +103,7 @@ func (b *sqlBatch) take(ctx context.Context, consumer int16, held []*store.Held)
 	b.turns.Decide(held)
 	b.turn.Stale = b.turns.AllStale(held)
 	for number, one := range b.claims {
-		tx := &handlerTx{Tx: b.tx.Tx, unit: b.sqlUnit, batch: b, roles: b.store.roles, outgoing: outgoing{ids: store.MessageIDs{Claim: one.ID, Namespace: b.namespace(), Repeats: true}}}
+		tx := &handlerTx{Tx: b.tx.Tx, unit: b.sqlUnit, batch: b, roles: b.store.roles, savepoints: &b.savepoints, outgoing: outgoing{ids: store.MessageIDs{Claim: one.ID, Namespace: b.namespace(), Repeats: true}}}
 		tx.outgoing.closed = held[number] != nil // no handler runs for this claim
 		tx.guarded.Store(true)
 		b.handlers = append(b.handlers, tx)
@@ -123,6 +123,7 @@ func (b *sqlBatch) Context(parent context.Context, claim int) context.Context {
 	if outer, _ := parent.Value(sqlTxKey{}).(*handlerTx); outer == nil || outer.batch != b {
 		parent = b.holder.stoppable(parent)
 	}
+	b.ownLock.watchBatch(parent, &b.store.ledger, b.use, b.claims[claim].ID)
 	return context.WithValue(b.watch(parent, &b.signs), sqlTxKey{}, b.handlers[claim])
 }
 

@@ -49,6 +49,7 @@ type ofStore interface {
 type ofSQLStore interface {
 	ofBothStores
 	Tx(tx *sql.Tx) store.Appender
+	Joined() *sql.DB
 }
 
 func methodsOf(typ reflect.Type) (names []string) {

@@ -24,7 +24,7 @@ const enoughRuns = 20
 // What a handler should do instead.
 const (
 	remedyOnPgx = "write with the transaction that the handler is given, or that of postgres.TxFrom(ctx)" + remedy
-	remedyOnSQL = "write with the transaction that the handler is given, or that of postgres.SQLTxFrom(ctx)" + remedy
+	remedyOnSQL = "give your repositories the handle of SQLStore.Joined and the handler's context, or write with the transaction that the handler is given, or that of postgres.SQLTxFrom(ctx)" + remedy
 
 	remedy = "; in tests postgres.GuardPool finds where a pool is used instead; for effects outside of the database use consumer.NewLeased"
 )
@@ -35,6 +35,9 @@ type strayWrites struct {
 	unused    bool
 	meanwhile bool   // see writtenMeanwhile
 	outside   string // the evidence of writes through a pool
+	// beside is the answer to endedMeanwhile, if that was asked. alike means that it has made the handler suspect.
+	beside *int64
+	alike  bool
 }
 
 // writtenMeanwhile reports whether a handler may have written through some pool while this transaction
@@ -62,6 +65,15 @@ const writtenOnlyElsewhere = writtenMeanwhile + `
        AND NOT (nspname = $1 AND relname ~ '^(inbox|outbox|consumer|claim_audit|idempotency)(_|$)')
    )`
 
+// endedMeanwhile counts the later transactions with writes, up to the last that has ended. It is asked for a handler that has used its
+// transaction, and may write through the pool as well. Other code comes at random. The handler's own writes are as many in each run.
+const endedMeanwhile = `
+SELECT CASE WHEN (` + writtenMeanwhile + `)
+  THEN pg_snapshot_xmax(pg_current_snapshot())::text::bigint - pg_current_xact_id()::text::bigint - 1 ELSE 0 END`
+
+// enoughAlikeRuns is how many runs in a row must have the same count, and none before them a zero.
+const enoughAlikeRuns = 12
+
 // watchEvery is how many of a consumer's first units are watched, and the distance between later ones.
 const watchEvery = 100
 
@@ -88,8 +100,11 @@ func (w *strayWrites) look(used bool, seen *signs, schema string, last *db.Call)
 		if w.use.Trusted.Load() || w.use.Unused.Load() >= enoughRuns {
 			return nil
 		}
-	case w.use.Cleared.Load(), w.use.Outside.Load(), seen.stated.Load(), used && !seen.borrowed.Load():
+	case w.use.Cleared.Load(), w.use.Outside.Load():
 		return nil
+	case seen.stated.Load(), used && !seen.borrowed.Load():
+		w.beside = new(int64)
+		return &db.Call{SQL: endedMeanwhile, Each: func(scan func(...any) error) error { return scan(w.beside) }}
 	default:
 		question, args = writtenOnlyElsewhere, []any{schema}
 	}
@@ -111,6 +126,11 @@ func (w *strayWrites) count(used bool, seen *signs) {
 	case seen.wrote.Load():
 		w.outside = "the handler has run Exec or CopyFrom on a pool"
 	case w.unused:
+	case w.beside != nil && *w.beside > 0 && w.use.Units.Load() < watchEvery:
+		if w.use.Beside.Swap(*w.beside) != *w.beside {
+			w.use.Alike.Store(0)
+		}
+		w.alike = w.use.Alike.Add(1) == enoughAlikeRuns
 	case !w.meanwhile:
 		w.use.Cleared.Store(true)
 	case w.use.Suspect.Add(1) == enoughRuns:
@@ -126,6 +146,8 @@ func (w *strayWrites) against(remedy string) (seen, next string) {
 	switch {
 	case w.outside != "":
 		seen = w.outside
+	case w.alike:
+		seen = fmt.Sprintf("in %d runs in a row, other connections have committed the same number of transactions while the handler ran", enoughAlikeRuns)
 	case !w.unused || w.use.Trusted.Load():
 		return "", ""
 	case w.meanwhile:
@@ -174,7 +196,7 @@ var ErrPoolInHandler = errors.New("pool is used inside a handler: use the transa
 // drivers can't be guarded, because database/sql hands out an open connection unless the driver reports it as broken.
 //
 // Without the guard, a consumer only warns. It notices a handler that passes its context to a pool's Exec or CopyFrom, in
-// the first 100 runs and then in every hundredth. It notices other writes after 20 runs that leave the transaction unused.
+// the first 100 runs and then in every hundredth. It notices other writes within 20 runs, unless other code writes to the server all the time.
 func GuardPool(config *pgxpool.Config) {
 	before := config.PrepareConn
 	config.PrepareConn = func(ctx context.Context, conn *pgx.Conn) (bool, error) {

@@ -18,6 +18,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/catalog"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/joined"
 	"github.com/oncebox/oncebox/store/postgres/internal/sqltext"
 )
 
@@ -487,7 +488,7 @@ func WithSQLTx(ctx context.Context, tx *sql.Tx) context.Context {
 	if tx == nil {
 		return context.WithValue(ctx, sqlTxKey{}, nil)
 	}
-	return context.WithValue(ctx, sqlTxKey{}, &handlerTx{Tx: tx, outgoing: ownOutgoing()})
+	return context.WithValue(ctx, sqlTxKey{}, &handlerTx{Tx: tx, savepoints: new(joined.Savepoints), outgoing: ownOutgoing()})
 }
 
 // ownOutgoing returns the state for messages outside a unit of work. They are written immediately, with

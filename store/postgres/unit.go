@@ -33,6 +33,7 @@ type unit struct {
 	level  sql.IsolationLevel // of its claim
 	ended  bool
 	strayWrites
+	ownLock ownLock
 
 	patience time.Duration // how long queued statements may take; 0: as long as COMMIT
 	settles  bool          // it records the end of a leased intent
@@ -91,6 +92,7 @@ func (u *unit) close() (used bool) {
 
 // Context returns parent with the transaction in it.
 func (u *unit) Context(parent context.Context) context.Context {
+	u.ownLock.watch(parent, &u.store.ledger, u.use, u.tx.outgoing.ids.Claim)
 	return context.WithValue(u.watch(parent, &u.shared.signs), txKey{}, u.tx)
 }
 
@@ -102,7 +104,7 @@ func (u *unit) Commit(ctx context.Context) error {
 	if u.turn.Stale {
 		u.unwatch()
 	}
-	err := u.finish(ctx)
+	err := u.ownLock.explain(u.finish(ctx))
 	if err != nil && refusedWrite(err) && u.couldWrite() && !u.shared.mayHaveSentLate() {
 		return madeReadOnly(err)
 	}
@@ -223,7 +225,7 @@ func (u *unit) Rollback(ctx context.Context) error {
 	case conn.IsClosed() && u.shared.unfit():
 		return nil // the server rolls back when the connection ends
 	case conn.IsClosed():
-		return fmt.Errorf("roll back: %w", u.lost())
+		return u.ownLock.explain(fmt.Errorf("roll back: %w", u.lost()))
 	}
 	ctx = u.end.Within(ctx)
 	if conn.PgConn().IsBusy() {
@@ -235,7 +237,7 @@ func (u *unit) Rollback(ctx context.Context) error {
 	}
 	err := u.inner.Rollback(ctx)
 	if err != nil && !errors.Is(err, pgx.ErrTxClosed) {
-		return fmt.Errorf("roll back: %w: %w", store.ErrUnavailable, err)
+		return u.ownLock.explain(fmt.Errorf("roll back: %w: %w", store.ErrUnavailable, err))
 	}
 	return nil
 }
@@ -247,7 +249,7 @@ func (u *unit) release() {
 		return
 	}
 	u.ended = true
-	if u.handedOn {
+	if u.ownLock.stop(); u.handedOn {
 		return
 	}
 	if u.useless || u.shared.stale || u.shared.metReadOnly() {

@@ -55,7 +55,7 @@ var layers = []*layer{
 	{
 		name: "postgres", servers: "postgres nats", programs: []programs.Program{programs.PgBouncer, programs.Git},
 		packages: `store/postgres shards test/random/differential test/random/rig/... test/random/histories/...
-			test/random/world/... test/libraries/avro
+			test/random/world/... test/libraries/avro test/libraries/logins
 			test/service/handlers test/libraries/databases/... test/libraries/appending test/faults/failover test/measure/growth`,
 		subjects: "store/postgres/... migrations " + ofEveryStore,
 	},
@@ -68,7 +68,8 @@ var layers = []*layer{
 		name: "brokers", servers: allBrokers + " sqs", programs: forBrokers,
 		packages: `consumer/kafka consumer/amqp consumer/sqlqueue consumer/redis outbox/sink/...
 			test/e2e test/e2e/redrive test/service test/service/pb test/service/guards test/service/lifecycle
-			test/faults/crash test/faults/surroundings/... test/random/order test/operations/logs`,
+			test/faults/crash test/faults/surroundings/... test/random/order test/operations/logs
+			test/libraries/databases/existing/...`,
 		subjects: `broker/... consumer/kafka consumer/nats consumer/amqp consumer/sqlqueue consumer/redis consumer/internal/subscription
 			consumer/sqs outbox/sink/...`,
 	},
@@ -139,6 +140,7 @@ var writtenFor = map[string]map[string]string{
 	ofTheService:            {"test/service": "Test", "test/service/guards": "Test", "test/random/histories": "Test", "test/random/histories/upgrades": "Test", "cmd/internal/design/files": "TestMake_"},
 	"internal/engine/...":   {"test/service/guards": "Test", "consumer": "Test", "consumer/httpguard": "Test"},
 	ofTheLifecycle:          {"test/service/lifecycle": "Test", "test/random/world": "Test"},
+	"consumer/deliver.go":   {"test/libraries/databases/existing": "Test", "test/service/guards": "Test"},
 	"consumer/consumertest": {"test/service": "TestBilling_ TestPayments_", "cmd/internal/design/files": "TestMake_"},
 	"consumer/httpguard":    {"test/http/endpoints": "Test"},
 	"dedup/provider":        {"test/faults/crash": "TestPay_[^O]", "test/random/world": "TestWorld_", "test/random/histories/upgrades": "Test"},

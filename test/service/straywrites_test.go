@@ -51,6 +51,19 @@ func checkStrayWrites[Tx any](s *shop[Tx], inTx func(context.Context, Tx) error,
 	t := s.t
 	publish := func(ctx context.Context) error { return oncebox.Publish(ctx, "invoices", Invoiced{"o"}) }
 	unseen := context.WithoutCancel // such a write could be any other code's
+	derived := func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, patience)
+		defer cancel()
+		return exec(ctx)
+	}
+	runs := 0
+	busy := func(ctx context.Context) (err error) { // as other code that writes all the time
+		runs++
+		for range 1 + runs%3 {
+			err = errors.Join(err, exec(unseen(ctx)))
+		}
+		return err
+	}
 	handlers := map[string]func(context.Context, Tx) error{
 		"wrong-exec":          func(ctx context.Context, _ Tx) error { return exec(ctx) },
 		"wrong-exec-publish":  func(ctx context.Context, _ Tx) error { return errors.Join(exec(ctx), publish(ctx)) },
@@ -59,8 +72,11 @@ func checkStrayWrites[Tx any](s *shop[Tx], inTx func(context.Context, Tx) error,
 		"wrong-unseen":        func(ctx context.Context, _ Tx) error { return exec(unseen(ctx)) },
 		"right":               inTx,
 		"right-idle":          func(context.Context, Tx) error { return nil },
-		"right-busy-publish":  func(ctx context.Context, _ Tx) error { return errors.Join(exec(unseen(ctx)), publish(ctx)) },
-		"right-busy-unseen":   func(ctx context.Context, tx Tx) error { return errors.Join(exec(unseen(ctx)), inTx(unseen(ctx), tx)) },
+		"right-busy-publish":  func(ctx context.Context, _ Tx) error { return errors.Join(busy(ctx), publish(ctx)) },
+		"right-busy-unseen":   func(ctx context.Context, tx Tx) error { return errors.Join(busy(ctx), inTx(unseen(ctx), tx)) },
+		// These only seem wrong, so the doctor is not told.
+		"suspect-publish": func(ctx context.Context, _ Tx) error { return errors.Join(derived(ctx), publish(ctx)) },
+		"suspect-both":    func(ctx context.Context, tx Tx) error { return errors.Join(inTx(ctx, tx), derived(ctx)) },
 	}
 	for name, handle := range handlers {
 		oncebox.Handle(s.Service, name, "orders", func(ctx context.Context, tx Tx, _ OrderPlaced) error { return handle(ctx, tx) })
@@ -76,7 +92,8 @@ func checkStrayWrites[Tx any](s *shop[Tx], inTx func(context.Context, Tx) error,
 			require.NoError(t, err)
 			require.NoError(t, errorOf(protected(msg)))
 		}
-		warnings := strings.Count(name, "wrong")
+		isWrong := strings.HasPrefix(name, "wrong")
+		warnings := strings.Count(name, "wrong") + strings.Count(name, "suspect")
 		require.Equal(t, warnings, strings.Count(s.log.String(), `outside of its claim" consumer=`+name+" "), "%s\n%s", name, &s.log)
 
 		next, err := consumer.New(s.Store(), config.Config) // it reports with its first message
@@ -88,7 +105,7 @@ func checkStrayWrites[Tx any](s *shop[Tx], inTx func(context.Context, Tx) error,
 			reports, err := triage.ReportsOf(t.Context(), roles.Of(s.Store()), name, store.ReportsDistinct)
 			require.NoError(t, err)
 			return slices.ContainsFunc(reports, func(one store.Reported) bool {
-				return one.Link.Units > 20 && one.Link.Unused == 0 && one.Link.Outside == (warnings > 0)
+				return one.Link.Units > 20 && one.Link.Unused == 0 && one.Link.Outside == isWrong
 			})
 		})
 	}

@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/oncebox/oncebox/internal/headers"
 )
 
 // UUIDHeader is where Watermill's publishers put a message's UUID, on every broker.
-const UUIDHeader = "_watermill_message_uuid"
+const UUIDHeader = headers.UUID
 
 // Text converts a broker's header to metadata. A binary value is base64-encoded, and its name gets the
 // suffix "_base64".

@@ -18,6 +18,7 @@ type File struct {
 // unusual are packages that are not called as their path ends.
 var unusual = map[string]string{
 	"github.com/nats-io/nats.go": "nats", "github.com/rabbitmq/amqp091-go": "amqp", "github.com/streadway/amqp": "amqp",
+	"github.com/segmentio/kafka-go": "kafka",
 }
 
 var version = regexp.MustCompile(`^v\d+$`)

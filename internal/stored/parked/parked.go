@@ -29,6 +29,12 @@ const (
 	restored = lost + ": records are distrusted until "
 )
 
+// MayHaveCommitted is in the reason of a letter whose handler has written outside of its claim's transaction. It never changes either.
+const MayHaveCommitted = "may have committed"
+
+// HasWrittenOutside reports whether a reason has [MayHaveCommitted].
+func HasWrittenOutside(reason string) bool { return strings.Contains(reason, MayHaveCommitted) }
+
 // Restored returns the reason of an intent that began before a cutoff. A decision on it holds only for that cutoff.
 func Restored(until time.Time) string { return restored + until.UTC().Format(time.RFC3339Nano) }
 

@@ -1,7 +1,6 @@
 package jetstream
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -11,6 +10,8 @@ import (
 
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/oncebox/oncebox/internal/headers"
 )
 
 // rights watches for publish permission violations. The server reports them on the connection, not as a
@@ -147,10 +148,7 @@ func (s *Sink) lackingFor(ctx context.Context, stream string, retention jetstrea
 // api returns the subject prefix of the JetStream API.
 func (s *Sink) api() string {
 	options := s.js.Options()
-	if options.Domain != "" {
-		return "$JS." + options.Domain + ".API."
-	}
-	return strings.TrimSuffix(cmp.Or(options.APIPrefix, jetstream.DefaultAPIPrefix), ".") + "."
+	return headers.NATSAPI(options.Domain, options.APIPrefix)
 }
 
 // forbidden returns the subject of a publish permission violation, or "" for other errors.

@@ -49,18 +49,3 @@ func TestEnt_UpdatesInTheClaim(t *testing.T) {
 	}))
 	require.Equal(t, 1, shop.invoices(t))
 }
-
-// As docs/databases.md says. When this fails, that page has a trap less.
-func TestEnt_ItsOwnDriverWantsAPool(t *testing.T) {
-	t.Parallel()
-	shop := open(t)
-	require.NoError(t, inClaim(t, shop.onSQL(t, shop.sql(t, "pgx")), func(ctx context.Context) error {
-		tx, err := postgres.SQLTxFrom(ctx)
-		if err != nil {
-			return err
-		}
-		client := ent.NewClient(ent.Driver(entsql.NewDriver(dialect.Postgres, entsql.Conn{ExecQuerier: tx})))
-		require.Panics(t, func() { _ = client.Invoice.UpdateOneID("o1").SetCents(200).Exec(ctx) })
-		return nil
-	}))
-}

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"encoding/json"
 	"errors"
+	"log/slog"
 	"net/url"
 	"sync/atomic"
 	"testing"
@@ -34,6 +35,8 @@ type shop struct {
 	pool   *pgxpool.Pool
 	schema string // of oncebox
 	dsn    string
+	// warnings is the logger of billsOnce, or nil.
+	warnings *slog.Logger
 }
 
 // open makes the tables of oncebox, and the one that every library writes to.
@@ -78,7 +81,7 @@ func (s *shop) invoices(t *testing.T) (count int) {
 // billsOnce delivers orders to the handler as a broker does: again after success, and again after a failure.
 func (s *shop) billsOnce(t *testing.T, st store.Inbox, bill bill) {
 	t.Helper()
-	billing, err := consumer.New(st, consumer.Config{Name: "billing", Key: consumer.JSONFields("order_id"), NackDelay: -1})
+	billing, err := consumer.New(st, consumer.Config{Name: "billing", Key: consumer.JSONFields("order_id"), NackDelay: -1, Logger: s.warnings})
 	require.NoError(t, err)
 	var runs atomic.Int32
 	var failure error

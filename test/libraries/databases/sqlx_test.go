@@ -54,20 +54,3 @@ func TestSqlx_ReadsInTheClaim(t *testing.T) {
 		return err
 	}))
 }
-
-// As docs/databases.md says. When this fails, that page has a trap less.
-func TestSqlx_ATxOfOursKnowsNoDriver(t *testing.T) {
-	t.Parallel()
-	shop := open(t)
-	db := sqlx.NewDb(shop.sql(t, "pgx"), "pgx")
-
-	require.ErrorContains(t, inClaim(t, shop.onSQL(t, db.DB), func(ctx context.Context) error {
-		tx, err := postgres.SQLTxFrom(ctx)
-		if err != nil {
-			return err
-		}
-		claimed := sqlx.Tx{Tx: tx, Mapper: db.Mapper}
-		_, err = claimed.NamedExecContext(ctx, `INSERT INTO invoices (order_id, cents) VALUES (:id, :cents)`, order{ID: "o1"})
-		return err
-	}), "42601")
-}

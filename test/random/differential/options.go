@@ -34,6 +34,7 @@ type wiring struct {
 	form
 	formName    string
 	sql, pooler bool
+	joined      bool // its statements go through the handle of Joined
 	direct      bool // it has new connections to the server itself
 	mode        pgx.QueryExecMode
 	connections int32
@@ -92,6 +93,7 @@ func (p program) wiring() *wiring {
 var options = []*option{
 	// The database.
 	{part: part{name: "database-sql", excludes: needsPgx}, percent: 30, wire: func(w *wiring) { w.sql = true }},
+	{part: part{name: "joined", needs: "database-sql"}, percent: 15, wire: func(w *wiring) { w.joined = true }},
 	{part: part{name: "pgbouncer", excludes: needsSession}, percent: 10, wire: func(w *wiring) { w.pooler, w.mode = true, pgx.QueryExecModeExec }},
 	{part: part{name: "new-sessions"}, percent: 10, wire: func(w *wiring) { w.direct = true }},
 	{part: only(isMode, "exec-mode"), percent: 10, wire: func(w *wiring) { w.mode = pgx.QueryExecModeExec }},

@@ -83,6 +83,8 @@ const (
 	needsMessage
 	// needsLetters: it expects a dead letter where a saga's command is refused for good, or it has versions, which commands can't have.
 	needsLetters
+	// answersBroker: it acks or nacks a message of Watermill, which a loop of its own does not have.
+	answersBroker
 	// A program has at most one option with each of these.
 	isForm
 	isMode

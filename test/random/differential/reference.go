@@ -230,15 +230,22 @@ func (r *reference) attempt(msg *message.Message, book string, failedInTrial boo
 			return err
 		}
 	}
-	t := &turn{memory: r.memories[book], book: book, msg: msg, role: r.role, mode: []any{r.mode}, mayFail: r.mayFail}
-	t.enqueue = t.exec
-	t.takeBack = func(ctx context.Context) (int, error) { return 1, ctx.Err() }
+	t := &turn{memory: r.memories[book], book: book, msg: msg, role: r.role, mode: []any{r.mode}, mayFail: r.mayFail, joined: r.joined}
+	t.enqueue = func(ctx context.Context, sql string, args ...any) error {
+		t.byStore++
+		return t.execBare(ctx, sql, args...)
+	}
+	t.takeBack = func(ctx context.Context) (int, error) {
+		t.byStore++
+		return 1, ctx.Err()
+	}
 	t.start = func(ctx context.Context, key string) (bool, error) {
+		t.byStore++
 		added, err := t.value(ctx, `WITH added AS (INSERT INTO public.started VALUES ($1) ON CONFLICT DO NOTHING RETURNING 1) SELECT count(*)::text FROM added`, key)
 		return added == "0", err
 	}
 	t.send = func(ctx context.Context, event *message.Message) error {
-		return t.exec(ctx, `INSERT INTO public.event VALUES ($1, $2, $3)`, event.Metadata.Get("key"), event.Metadata.Get("cause"), []byte(event.Payload))
+		return t.enqueue(ctx, `INSERT INTO public.event VALUES ($1, $2, $3)`, event.Metadata.Get("key"), event.Metadata.Get("cause"), []byte(event.Payload))
 	}
 	lines := slices.Clone(r.lines)
 	for i, one := range lines {

@@ -38,7 +38,7 @@ type service struct {
 	}
 	shipment    *saga.Saga[struct{}] // handlers start it, and nothing runs it
 	pool        *pgxpool.Pool        // nil on database/sql
-	db          *sql.DB              // nil on pgx
+	db, handle  *sql.DB              // nil on pgx; the second is that of Joined
 	proxy       *pgproxy.Proxy       // nil unless a fault needs it
 	router      *message.Router
 	publisher   *outbox.Publisher
@@ -146,9 +146,13 @@ func (s *service) connect(ctx context.Context) (err error) {
 			err = db.QueryRowContext(ctx, switchedRole).Scan(&is)
 			return is, err
 		}
-		s.db = db
-		s.store, err = postgres.NewSQL(db, s.wiring.store)
-		return err
+		st, err := postgres.NewSQL(db, s.wiring.store)
+		if err != nil {
+			return err
+		}
+		s.db, s.store, s.handle = db, st, st.Joined()
+		s.closers = append(s.closers, func() { _ = s.handle.Close() })
+		return nil
 	}
 	pool, err := pgxpool.NewWithConfig(ctx, config)
 	if err != nil {
@@ -245,8 +249,10 @@ func (s *service) turn(ctx context.Context, book string, msg *message.Message) *
 		instance, err := s.shipment.Start(ctx, dedup.Key{Scope: dedup.Global, ID: key}, struct{}{})
 		return instance.Joined, err
 	}
-	if s.sql {
-		t.sql, _ = postgres.SQLTxFrom(ctx)
+	if t.joined = s.joined; s.joined {
+		t.sql = s.handle
+	} else if tx, missing := postgres.SQLTxFrom(ctx); missing == nil {
+		t.sql = tx
 	}
 	if t.sql == nil {
 		t.pgx, _ = postgres.TxFrom(ctx) // without a transaction, its calls fail

@@ -291,11 +291,11 @@ var steps = []*step{
 		<-ctx.Done()
 		return ctx.Err()
 	}},
-	{part: part{name: "ack", has: ends | acksEarly}, weight: 2, rarely: true, run: func(_ context.Context, t *turn) error {
+	{part: part{name: "ack", has: ends | acksEarly | answersBroker}, weight: 2, rarely: true, run: func(_ context.Context, t *turn) error {
 		t.msg.Ack()
 		return errReturn
 	}},
-	{part: part{name: "nack-once", has: ends}, weight: 3, rarely: true, run: func(_ context.Context, t *turn) error {
+	{part: part{name: "nack-once", has: ends | answersBroker}, weight: 3, rarely: true, run: func(_ context.Context, t *turn) error {
 		if t.stumbles() {
 			t.msg.Nack()
 			return errReturn

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // memory is what a handler keeps between its runs. Each book has its own.
@@ -33,11 +34,13 @@ type turn struct {
 	role string        // has rights on the handler's tables only
 	slow time.Duration // how long a slow statement takes
 
-	pgx     pgx.Tx  // the transaction or the innermost savepoint; nil on database/sql
-	sql     *sql.Tx // nil on pgx
-	mode    []any   // goes before the arguments of each statement
-	enqueue func(ctx context.Context, sql string, args ...any) error
-	send    func(ctx context.Context, event *message.Message) error
+	pgx pgx.Tx  // the transaction or the innermost savepoint; nil on database/sql
+	sql querier // nil on pgx
+	// joined means that the trial uses the handle of Joined, and inOwn that a repository's own transaction is open there.
+	joined, inOwn bool
+	mode          []any // goes before the arguments of each statement
+	enqueue       func(ctx context.Context, sql string, args ...any) error
+	send          func(ctx context.Context, event *message.Message) error
 	// takeBack delays a message, and cancels it.
 	takeBack func(ctx context.Context) (canceled int, err error)
 	// start starts a saga, unless its key has one.
@@ -46,8 +49,16 @@ type turn struct {
 	returned   []*message.Message
 	deferred   []func()
 	savepoints int
+	byStore    int  // writes of the reference that the trial leaves to oncebox
 	buffered   bool // it has queued or published something
 	mayFail    bool // see "What may differ" in doc.go
+}
+
+// querier is a transaction of database/sql, or the handle of Joined.
+type querier interface {
+	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
 }
 
 // errReturn makes the handler return nil at once.
@@ -141,7 +152,26 @@ func (t *turn) queue(ctx context.Context, sql string, args ...any) error {
 	return err
 }
 
-func (t *turn) exec(ctx context.Context, sql string, args ...any) (err error) {
+// exec is a statement of the handler's own. Through Joined, the handler may go on after a constraint has refused it.
+func (t *turn) exec(ctx context.Context, sql string, args ...any) error {
+	if !t.joined || t.sql != nil || t.inOwn || !strings.HasPrefix(sql, "INSERT") && !strings.HasPrefix(sql, "UPDATE") {
+		return t.execBare(ctx, sql, args...)
+	}
+	lasting := context.WithoutCancel(ctx)
+	if err := t.execBare(lasting, `SAVEPOINT alone`); err != nil {
+		return err
+	}
+	err := t.execBare(ctx, sql, args...)
+	if refused, is := errors.AsType[*pgconn.PgError](err); is && strings.HasPrefix(refused.Code, "23") {
+		return errors.Join(err, t.execBare(lasting, `ROLLBACK TO alone`), t.execBare(lasting, `RELEASE alone`))
+	}
+	if err != nil {
+		return err
+	}
+	return t.execBare(lasting, `RELEASE alone`)
+}
+
+func (t *turn) execBare(ctx context.Context, sql string, args ...any) (err error) {
 	if t.sql != nil {
 		_, err = t.sql.ExecContext(ctx, sql, args...)
 	} else {
@@ -175,6 +205,9 @@ type savepoint interface {
 
 // inSavepoint runs inner in a new savepoint, and leaves ending it to the caller. The savepoint is nil if there is none.
 func (t *turn) inSavepoint(ctx context.Context, inner func(context.Context) error) (savepoint, error) {
+	if t.joined && !t.inOwn {
+		return t.inOwnTransaction(ctx, inner)
+	}
 	if t.sql != nil {
 		return t.inNamedSavepoint(ctx, inner)
 	}
@@ -183,6 +216,36 @@ func (t *turn) inSavepoint(ctx context.Context, inner func(context.Context) erro
 		return nil, err
 	}
 	return sp, t.on(ctx, sp, inner)
+}
+
+// inOwnTransaction is that of a repository. Its rollback fails the message if the store has written beside it, as for an event.
+func (t *turn) inOwnTransaction(ctx context.Context, inner func(context.Context) error) (savepoint, error) {
+	t.inOwn = true
+	defer func() { t.inOwn = false }()
+	handle, inTrial := t.sql.(*sql.DB)
+	if !inTrial {
+		before := t.byStore
+		defer func() { t.mayFail = t.mayFail || t.byStore > before }()
+		return t.inSavepoint(ctx, inner)
+	}
+	tx, err := handle.BeginTx(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { t.sql = handle }()
+	t.sql = tx
+	return ownTransaction{tx}, inner(ctx)
+}
+
+type ownTransaction struct{ tx *sql.Tx }
+
+func (o ownTransaction) Commit(context.Context) error { return o.tx.Commit() }
+
+func (o ownTransaction) Rollback(context.Context) error {
+	if err := o.tx.Rollback(); !errors.Is(err, sql.ErrTxDone) {
+		return err
+	}
+	return nil
 }
 
 // on runs inner with its statements going to tx.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -19,6 +20,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/broker"
@@ -80,6 +82,10 @@ var entrances = []*entrance{
 	{name: "cqrs", covers: "Events EventGroups Commands", broker: channels, add: processing, send: publishing, except: map[guard]string{
 		brake:    "its subscriber is the program's own, which repeats one message until it is settled",
 		contract: "TestEvents_RefuseADeploymentThatWouldForgetItsClaims",
+	}},
+	{name: "a client's own loop", broker: channels, add: looping, send: publishing, except: map[guard]string{
+		brake:    "it retries one message until that is settled",
+		contract: "TestDeliver_ReportsItsTopics",
 	}},
 	{name: "endpoints", covers: "Endpoint", broker: tables, add: answering, send: requesting, alone: true, except: map[guard]string{
 		brake: noBacklog, contract: clientsKeys, redrive: "a failure leaves nothing behind, and its client sends the request again",
@@ -219,6 +225,43 @@ func processing(b *bed) {
 		return b.handle(ctx, tx, *o)
 	})))
 	b.s.Go(router.Run)
+}
+
+// looping reads with a client of its own, and calls Deliver. The service lends its store and its relay.
+func looping(b *bed) {
+	billing, err := consumer.New(b.s.Store(), consumer.Config{
+		Name: b.consumer, Key: consumer.JSONFields("id"), MaxAttempts: b.attempts, HandlerTimeout: b.timeout, Logger: b.logger(),
+		Tracer: sdktrace.NewTracerProvider().Tracer("test"),
+	})
+	require.NoError(b.t, err)
+	b.s.Go(func(ctx context.Context) error {
+		messages, err := b.on.(pubsub.Broker).Publisher.(message.Subscriber).Subscribe(ctx, b.orders)
+		if err != nil {
+			return err
+		}
+		for m := range messages {
+			delivery := consumer.Delivery{Topic: b.orders, ID: m.UUID, Payload: m.Payload, Metadata: m.Metadata}
+			if billing.Deliver(ctx, delivery, func(ctx context.Context) error { return b.handleOwn(ctx, m.Payload) }) == nil {
+				m.Ack()
+			} else {
+				m.Nack()
+			}
+		}
+		return nil
+	})
+}
+
+// handleOwn is handle outside of the service.
+func (b *bed) handleOwn(ctx context.Context, payload []byte) error {
+	var o Order
+	tx, missing := postgres.TxFrom(ctx)
+	if err := errors.Join(missing, json.Unmarshal(payload, &o)); err != nil {
+		return err
+	}
+	if b.pays {
+		return b.s.PublishTx(ctx, tx, b.invoices, o)
+	}
+	return b.handle(ctx, tx, o)
 }
 
 func (b *bed) endpoint() httpguard.Config {

@@ -53,13 +53,13 @@ func (r *reader) message() way {
 	return way{Action: design.Action{Kind: design.Message, Again: []design.Fact[design.Sender]{known(design.Redelivery, "")}}}
 }
 
-// once reads what a program does once by itself, as with billing.Do.
+// once reads what a program does once by itself, as with billing.Do or billing.Deliver.
 func (r *reader) once(call *ast.CallExpr) func(*syntax.Frame) way {
 	selector, is := call.Fun.(*ast.SelectorExpr)
 	if !is || len(call.Args) < 3 {
 		return nil
 	}
-	kind := map[string]design.Kind{"Do": design.Call, "Perform": design.Call, "RunOnce": design.Job, "Start": design.Saga}[selector.Sel.Name]
+	kind := map[string]design.Kind{"Deliver": design.Message, "Do": design.Call, "Perform": design.Call, "RunOnce": design.Job, "Start": design.Saga}[selector.Sel.Name]
 	if kind == "" || len(r.guardOf(syntax.Value{Expr: selector.X})) == 0 {
 		return nil
 	}
@@ -69,6 +69,14 @@ func (r *reader) once(call *ast.CallExpr) func(*syntax.Frame) way {
 	return func(in *syntax.Frame) way {
 		found := way{Action: design.Action{Kind: kind}, guards: r.guardOf(syntax.Value{Expr: selector.X, In: in})}
 		given := syntax.Value{Expr: call.Args[1], In: in}
+		if kind == design.Message { // its key is the consumer's
+			found.Action = r.message().Action
+			if topic, set := r.set(given, "Topic"); set && r.text(topic) != "" {
+				found.Topic = fact(r.text(topic), r.at(topic.Expr))
+			}
+			found.does = []work{{syntax.Value{Expr: call.Args[2], In: in}, call}}
+			return found
+		}
 		if request, set := r.set(given, "Key"); set { // of a consumer.Request
 			if compared, set := r.set(given, "Fingerprint"); set {
 				found.Fingerprint = fact(true, r.at(compared.Expr))

@@ -28,6 +28,7 @@ const (
 	UniqueViolation       = "23505"
 	ReadOnlyTransaction   = "25006"
 	InFailedTransaction   = "25P02"
+	IdleInTransaction     = "25P03"
 	SerializationFailure  = "40001"
 	DeadlockDetected      = "40P01"
 	featureNotSupported   = "0A000"

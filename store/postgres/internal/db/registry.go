@@ -295,6 +295,8 @@ type TxUse struct {
 	// one did not.
 	Suspect atomic.Int64
 	Cleared atomic.Bool
+	// Beside is how many other transactions have ended during its last run, and Alike in how many runs in a row.
+	Beside, Alike atomic.Int64
 	// Outside is [store.Link].Outside. Told means that no further warning is due.
 	Outside, Told atomic.Bool
 

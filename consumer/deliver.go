@@ -1,0 +1,157 @@
+package consumer
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/text/mask"
+)
+
+// Delivery is a message as a broker's own client has received it. The functions of [Config], such as Key, see it as a
+// message of Watermill. Nothing in it is changed.
+type Delivery struct {
+	// Topic is where a redrive of its dead letter is published. Required.
+	Topic string
+	// ID is the key of [MessageUUID]. It must be the same on every delivery. Defaults to the ID that Watermill or a relay has put
+	// into the headers, or to Nats-Msg-Id.
+	ID string
+	// OrderingKey is the key with which a redrive is published, such as that of a Kafka record. Optional.
+	OrderingKey string
+	// Payload is the message's body.
+	Payload []byte
+	// Metadata has all its headers. They carry the trace, and say for which consumer a redriven copy is.
+	Metadata map[string]string
+	// Sent is the broker's timestamp, which must be the same on every delivery. Without it, a message runs again if its
+	// claim was swept or lost.
+	Sent time.Time
+}
+
+// Deliver makes a message from any client take effect once. The context of handle carries the claim's transaction, and all of
+// [Config] applies. There is one rule: ack the message after nil, and only then. It has then taken effect, now or earlier,
+// or it is a dead letter.
+//
+// Deliver retries by itself, with the delays of [Config].NackDelay: up to MaxAttempts after an error or a panic of handle, and
+// without limit in an outage. So it returns an error only
+//
+//   - when ctx has ended; a running handler gets [Config].ShutdownGrace first,
+//   - if Topic is empty, or the consumer's Key is [NoMessages],
+//   - in observe mode, which returns the error of handle as if oncebox were absent.
+//
+// After an error, leave the loop or have the broker redeliver the message. On Kafka, the commit of a later record would skip it.
+func (c *Consumer) Deliver(ctx context.Context, delivery Delivery, handle func(ctx context.Context) error) error {
+	return c.deliver(ctx, delivery, handle, c.wrap)
+}
+
+// Deliver is [Consumer.Deliver] under a lease. handle runs outside of any transaction, and passes its writes to [Settle].
+func (l *Leased) Deliver(ctx context.Context, delivery Delivery, handle func(ctx context.Context) error) error {
+	return l.deliver(ctx, delivery, handle, l.wrap)
+}
+
+// deliver is a subscriber with one message, which it redelivers until the middleware acks it.
+func (c *core) deliver(ctx context.Context, d Delivery, handle func(context.Context) error, wrap wrapper) error {
+	if err := c.checkDelivery(d); err != nil {
+		return fmt.Errorf("consumer %s: deliver: %w", c.config.Name, err)
+	}
+	c.shared.CheckSetup()
+	c.loops.note(d.Topic)
+	original := d.message()
+	var own error
+	handler := recoverer(func(msg *message.Message) ([]*message.Message, error) { return nil, handle(msg.Context()) })
+	protected := recoverer(wrap(nil, dispatch{}, func(msg *message.Message) ([]*message.Message, error) {
+		_, own = handler(msg)
+		return nil, own
+	}))
+	for ctx.Err() == nil {
+		msg := original.Copy()
+		msg.SetContext(ctx)
+		delay, said := WithNackDelay(msg), arrive(msg)
+		said.topic, said.Stamp, said.Doubt = d.Topic, d.Sent, &c.loops.doubt
+		_, err := protected(msg)
+		if err == nil {
+			return nil
+		}
+		if msg.Nack(); own != nil && c.observes() {
+			return own
+		}
+		if !engine.IsBlameless(err) {
+			c.shared.LogFault(ctx, slog.LevelWarn, "message has failed, and is retried", "topic", d.Topic, "cause", mask.Pattern(err.Error()))
+		}
+		deadline.Sleep(ctx, min(delay.Or(DefaultNackDelay), MaxNackHold))
+	}
+	return fmt.Errorf("consumer %s: deliver: %w", c.config.Name, ctx.Err())
+}
+
+func (c *core) checkDelivery(d Delivery) error {
+	if _, onlyCalls := c.config.Key.(noMessages); onlyCalls {
+		return errors.New("Key: is NoMessages; give one that reads the message, such as JSONFields")
+	}
+	if d.Topic == "" {
+		return errors.New("Topic: missing; a dead letter could not be redriven without it")
+	}
+	return nil
+}
+
+// message shares nothing with the delivery, whose handler may change it.
+func (d Delivery) message() *message.Message {
+	sentWith := d.Metadata[headers.UUID]
+	msg := message.NewMessage(cmp.Or(d.ID, sentWith, d.Metadata[headers.NATSMsgID]), bytes.Clone(d.Payload))
+	if redrive := d.Metadata[headers.Redrive]; redrive != "" && headers.ParseCopy(redrive).ID == headers.Digest(sentWith) {
+		msg.UUID = sentWith // the loop may have made an ID of the copy's place
+	}
+	maps.Copy(msg.Metadata, d.Metadata)
+	if delete(msg.Metadata, headers.UUID); d.OrderingKey != "" {
+		msg.Metadata[headers.SentKey] = d.OrderingKey
+	}
+	return msg
+}
+
+// loops is what a consumer knows of the loops that call Deliver.
+type loops struct {
+	// doubt counts down the first messages of the process. No client tells which were running when the last one died.
+	doubt atomic.Int32
+
+	mu     sync.Mutex
+	topics []string
+}
+
+const (
+	// leastDoubt covers a loop for each of many partitions.
+	leastDoubt = 64
+	// mostTopics bounds a report, since each entity may have a subject of its own. anyTopic stands for the rest.
+	mostTopics, anyTopic = 20, "*"
+)
+
+func (l *loops) note(topic string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case len(l.topics) > mostTopics, slices.Contains(l.topics, topic):
+	case len(l.topics) == mostTopics:
+		l.topics = append(l.topics, anyTopic)
+	default:
+		l.topics = append(l.topics, topic)
+	}
+}
+
+// topics returns those of all messages so far, one on each line.
+func (c *core) topics() string {
+	all := strings.FieldsFunc(c.places.Topics(), func(r rune) bool { return r == '\n' })
+	c.loops.mu.Lock()
+	defer c.loops.mu.Unlock()
+	return strings.Join(slices.Compact(slices.Sorted(slices.Values(append(all, c.loops.topics...)))), "\n")
+}

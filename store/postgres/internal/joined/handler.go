@@ -1,0 +1,262 @@
+package joined
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/sqltext"
+)
+
+// Handler is the transaction of one run of a handler. Its methods are safe for concurrent use.
+type Handler interface {
+	// Use calls statements while nobody else of this handler has the transaction. Once that has returned, Use fails with late.
+	Use(ctx context.Context, late error, statements func(*sql.Tx) error) error
+	HasReturned() bool
+	// Savepoints are the same for all handlers of a batch.
+	Savepoints() *Savepoints
+}
+
+// What can't be safe in a handler. Each forbids COMMIT too, since code that was written for a pool may ignore it.
+var (
+	errOutlives = fmt.Errorf("%w: a goroutine has outlived its handler; wait for it, or give it a context of its own", store.ErrTxClosed)
+	errLeftOpen = errors.New("the handler has left a transaction of its own open; commit it or roll it back")
+	errCrossed  = errors.New("the rollback of a repository's transaction would also undo what was written or published beside it; " +
+		"write through that transaction, or after its end")
+	errNested    = errors.New("a savepoint can't be used while another transaction of the handler is open")
+	errForeignTx = errors.New("a statement has the handler's context, but its transaction began without it, and would commit apart; " +
+		"pass the context to BeginTx")
+	errByText = fmt.Errorf("a statement that begins or ends a transaction was refused; use BeginTx: %w", store.ErrManagedTx)
+)
+
+// Savepoints are the transactions that a handler's code has begun, each of which is a savepoint in the claim's. The zero value is ready.
+//
+// On a pool these would be independent. Here the rollback of one undoes all that has followed its beginning.
+//
+// Invariant: the claim never commits after such a rollback has undone a write of anybody else.
+type Savepoints struct {
+	// Level is that of the claim's transaction.
+	Level sql.IsolationLevel
+
+	running atomic.Int32
+
+	mu      sync.Mutex // guards the rest, and is held during statements
+	stack   []*savepoint
+	made    int
+	refused error
+}
+
+type savepoint struct {
+	name     string
+	readOnly bool
+	// crossed means that somebody else has written since it began.
+	crossed bool
+	// committed means that it is released as soon as those above it have ended.
+	committed bool
+}
+
+func use(ctx context.Context, of Handler, statements func(*sql.Tx, *Savepoints) error) error {
+	all := of.Savepoints()
+	all.running.Add(1)
+	defer all.running.Add(-1)
+	return of.Use(ctx, errOutlives, func(tx *sql.Tx) error {
+		all.mu.Lock()
+		defer all.mu.Unlock()
+		return statements(tx, all)
+	})
+}
+
+func refuse(ctx context.Context, of Handler, why error) error {
+	return use(ctx, of, func(_ *sql.Tx, all *Savepoints) error { return all.refuse(why) })
+}
+
+func (s *Savepoints) refuse(why error) error {
+	s.refused = cmp.Or(s.refused, why)
+	return why
+}
+
+// refuseAfter is for work that has failed only because that of another transaction has. A rollback of that would hide it.
+func (s *Savepoints) refuseAfter(err error) error {
+	if db.SQLState(err) != db.InFailedTransaction || len(s.stack) == 0 {
+		return err
+	}
+	return s.refuse(fmt.Errorf("a repository's transaction has failed, and must be rolled back before other statements: %w", err))
+}
+
+// Unfinished is for a handler that has just returned. It returns why its transaction must not commit, or nil.
+func (s *Savepoints) Unfinished() error {
+	if s.running.Load() > 0 {
+		return errOutlives
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.refused == nil && len(s.stack) > 0 {
+		return errLeftOpen
+	}
+	return s.refused
+}
+
+// Cross notes a write of the store's, such as an event.
+func (s *Savepoints) Cross() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.cross(nil)
+}
+
+func (s *Savepoints) cross(by *savepoint) {
+	for _, one := range s.stack {
+		one.crossed = one.crossed || one != by
+	}
+}
+
+// control runs a statement of this package. The end of ctx does not reach it, or the savepoints would be unknown.
+func (s *Savepoints) control(ctx context.Context, tx *sql.Tx, statement string) (rows int64, err error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), db.DefaultEndTimeout)
+	defer cancel()
+	result, err := tx.ExecContext(ctx, statement)
+	if err != nil {
+		return 0, err
+	}
+	rows, _ = result.RowsAffected() // lib/pq has none for a savepoint
+	return rows, nil
+}
+
+func (s *Savepoints) begin(ctx context.Context, tx *sql.Tx, options *sql.TxOptions) (*savepoint, error) {
+	if options.Isolation > max(s.Level, sql.LevelReadCommitted) {
+		return nil, s.refuse(fmt.Errorf("a repository asks for the isolation level %v, which is stricter than that of the handler's transaction; "+
+			"set the consumer's Isolation", options.Isolation))
+	}
+	s.made++
+	own := &savepoint{name: fmt.Sprint("oncebox_joined_", s.made), readOnly: options.ReadOnly}
+	if _, err := s.control(ctx, tx, own.beginning()); err != nil {
+		return nil, s.refuseAfter(err)
+	}
+	s.stack = append(s.stack, own)
+	return own, nil
+}
+
+// beginning relies on the end of a subtransaction to allow writes again; see CommitSubTransaction in Postgres.
+func (p *savepoint) beginning() string {
+	if p.readOnly {
+		return `SAVEPOINT ` + p.name + `; SET TRANSACTION READ ONLY`
+	}
+	return `SAVEPOINT ` + p.name
+}
+
+// commit rolls back after a failed statement, as a pool does.
+func (s *Savepoints) commit(ctx context.Context, tx *sql.Tx, own *savepoint) error {
+	own.committed = true
+	err := s.release(ctx, tx)
+	if db.SQLState(err) == db.InFailedTransaction {
+		return errors.Join(fmt.Errorf("commit: %w", err), s.rollBack(ctx, tx, own))
+	}
+	return err
+}
+
+// release ends the committed savepoints at the top. A lower one would take those above it along.
+func (s *Savepoints) release(ctx context.Context, tx *sql.Tx) error {
+	from := len(s.stack)
+	for from > 0 && s.stack[from-1].committed {
+		from--
+	}
+	if from == len(s.stack) {
+		return nil
+	}
+	_, err := s.control(ctx, tx, `RELEASE `+s.stack[from].name)
+	if err == nil {
+		s.stack = s.stack[:from]
+	}
+	return err
+}
+
+// rollBack begins the savepoints above own again. They have written nothing, or own would be crossed.
+func (s *Savepoints) rollBack(ctx context.Context, tx *sql.Tx, own *savepoint) error {
+	at := slices.Index(s.stack, own)
+	statements := []string{`ROLLBACK TO ` + own.name, `RELEASE ` + own.name}
+	for _, above := range s.stack[at+1:] {
+		statements = append(statements, above.beginning())
+	}
+	if _, err := s.control(ctx, tx, strings.Join(statements, "; ")); err != nil {
+		return s.refuse(err)
+	}
+	if s.stack = slices.Delete(s.stack, at, at+1); own.crossed {
+		return s.refuse(errCrossed)
+	}
+	return s.release(ctx, tx)
+}
+
+// readsOnly stands for the text of a statement that needs no savepoint.
+const readsOnly = "SELECT"
+
+// run runs a statement of the transaction own, or of none.
+func (s *Savepoints) run(ctx context.Context, tx *sql.Tx, own *savepoint, query string, statement func() error) error {
+	said := sqltext.ReadGist(query)
+	beside := slices.ContainsFunc(s.stack, func(one *savepoint) bool { return one != own && !one.committed })
+	saves := said.Controls == "SAVEPOINT" || said.Controls == "RELEASE" || said.Controls == "ROLLBACK" || said.Several && said.Saves
+	switch {
+	case said.Ends != "", said.Controls == "BEGIN", said.Controls == "START":
+		return s.refuse(errByText)
+	case saves && (beside || own != nil && own.crossed):
+		return s.refuse(errNested)
+	case beside:
+		if said.Leaves { // a rollback takes settings and locks back too
+			s.cross(own)
+		}
+		return s.runBeside(ctx, tx, own, statement)
+	case own != nil, saves, said.Controls != "", sqltext.FirstWord(query) == readsOnly:
+		return statement()
+	}
+	if _, err := s.control(ctx, tx, beginAlone); err != nil {
+		return err
+	}
+	return s.endAlone(ctx, tx, statement())
+}
+
+// A write outside of a repository's transaction has a savepoint to itself. On a pool, code may go on after a constraint has refused it.
+const (
+	beginAlone = `SAVEPOINT oncebox_alone`
+	keepAlone  = `RELEASE oncebox_alone`
+	undoAlone  = `ROLLBACK TO oncebox_alone; ` + keepAlone
+	// writers has a row for each level of the transaction that has written or locked a row.
+	writers = `SELECT FROM pg_lock_status() WHERE locktype = 'transactionid' AND pid = pg_backend_pid()`
+)
+
+// isViolation reports whether a constraint has refused a write. Any other failure may pass, so it fails the attempt.
+func isViolation(err error) bool { return strings.HasPrefix(db.SQLState(err), "23") }
+
+// endAlone returns the error of the statement.
+func (s *Savepoints) endAlone(ctx context.Context, tx *sql.Tx, failed error) error {
+	ending := keepAlone
+	if isViolation(failed) {
+		ending = undoAlone
+	} else if db.SQLState(failed) != "" {
+		return failed
+	}
+	_, err := s.control(ctx, tx, ending) // after an error the transaction is aborted or lost
+	return cmp.Or(failed, err)
+}
+
+// runBeside is run while other transactions are open. It asks the server whether the statement has written, since any SELECT may.
+func (s *Savepoints) runBeside(ctx context.Context, tx *sql.Tx, own *savepoint, statement func() error) error {
+	before, err := s.control(ctx, tx, beginAlone+`; `+writers)
+	if err != nil {
+		return s.refuseAfter(err)
+	}
+	failed := statement()
+	if db.SQLState(failed) == "" {
+		if after, err := s.control(ctx, tx, writers); err != nil || after != before || after == 0 {
+			s.cross(own)
+		}
+	} else if own != nil || !isViolation(failed) { // the rollback of another would hide it
+		return s.refuse(failed)
+	}
+	return s.endAlone(ctx, tx, failed)
+}

@@ -1,0 +1,46 @@
+// Package joined is a driver of database/sql on top of a pool. A statement runs in the transaction of the handler whose context it
+// has, and otherwise on the pool.
+//
+//	conn.go      where a statement goes: start here
+//	handler.go   the savepoints in a handler's transaction, and what is refused there
+//	prepared.go  prepared statements
+//	rows.go      results
+package joined
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"sync"
+)
+
+// mostIdle is generous: a connection of this driver holds nothing while it is idle.
+const mostIdle = 1024
+
+// Open returns the handle. find returns the handler of a context if its transaction is one of pool, and otherwise nil.
+func Open(pool *sql.DB, find func(context.Context) Handler) *sql.DB {
+	db := sql.OpenDB(&connector{pool: pool, find: find, shared: make(map[string]*sharedStmt)})
+	db.SetMaxIdleConns(mostIdle)
+	return db
+}
+
+// PoolOf returns the pool behind a result of [Open], and any other handle as it is.
+func PoolOf(db *sql.DB) *sql.DB {
+	if own, is := db.Driver().(*connector); is {
+		return own.pool
+	}
+	return db
+}
+
+// connector is the driver too.
+type connector struct {
+	pool *sql.DB
+	find func(context.Context) Handler
+
+	mu     sync.Mutex
+	shared map[string]*sharedStmt // by query
+}
+
+func (c *connector) Connect(context.Context) (driver.Conn, error) { return &conn{connector: c}, nil }
+func (c *connector) Driver() driver.Driver                        { return c }
+func (c *connector) Open(name string) (driver.Conn, error)        { return c.pool.Driver().Open(name) }

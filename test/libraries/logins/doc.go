@@ -1,0 +1,2 @@
+// Package logins compiles the lines of docs/logins.md, and runs those for Postgres on a server of our own.
+package logins
