@@ -51,13 +51,19 @@ func (s *Set) Start(ctx context.Context, open Open) (<-chan *message.Message, er
 		stop()
 		return nil, fmt.Errorf("subscribe: %w", ErrClosed)
 	}
+	runs := false
+	defer func() {
+		if !runs { // also after a panic, which a deferred Close would hold up for ever
+			s.leave(output)
+		}
+	}()
 	opening, opened := context.WithCancel(stopping)
 	run, err := open(opening, output)
 	opened()
 	if err != nil {
-		s.leave(output)
 		return nil, fmt.Errorf("subscribe: %w", err)
 	}
+	runs = true
 	go func() {
 		defer s.leave(output)
 		defer close(output.messages)
