@@ -19,7 +19,7 @@ type signs struct {
 
 // watchedContext notes who waits on a handler's context. Neither a pool that is already open nor a [database/sql.Tx] has
 // a hook, but both call Done before they hand out a connection. A context with a deadline or cancellation of its own
-// hides that.
+// hides that, and takes a [glance].
 type watchedContext struct {
 	context.Context //nolint:containedctx // it is one
 	signs           *signs
@@ -27,7 +27,8 @@ type watchedContext struct {
 
 // The beginnings of function names in a stack.
 const (
-	ofPgxPool = "github.com/jackc/pgx/v5/pgxpool.(*Pool)."
+	inPgxPool = "github.com/jackc/pgx/v5/pgxpool."
+	ofPgxPool = inPgxPool + "(*Pool)."
 	ofSQLPool = "database/sql.(*DB)."
 	ofSQLTx   = "database/sql.(*Tx)."
 )

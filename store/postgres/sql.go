@@ -255,6 +255,7 @@ type sqlUnit struct {
 func (u *sqlUnit) release() {
 	lent.Delete(u.tx.Tx)
 	u.ownLock.stop()
+	u.glance.end(u.use)
 	if u.conn != nil && u.useless {
 		db.Discard(context.Background(), u.conn)
 	}

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,25 +36,32 @@ type strayWrites struct {
 	unused    bool
 	meanwhile bool   // see writtenMeanwhile
 	outside   string // the evidence of writes through a pool
-	// beside is the answer to endedMeanwhile, if that was asked. alike means that it has made the handler suspect.
-	beside *int64
-	alike  bool
+	// overtaken and beside are the answers to endedMeanwhile and writtenBeside.
+	overtaken, beside bool
+	glance            glance
+	// besides is evidence of which the doctor is not told, since a write with another context may be meant to survive a rollback.
+	besides string
 }
 
-// writtenMeanwhile reports whether a handler may have written through some pool while this transaction
-// held its claim: a later writing transaction has ended, and another connection to the database was
-// active. Transaction IDs are assigned at the first write, and xmax is one past the highest that has
-// ended; see https://www.postgresql.org/docs/current/functions-info.html#FUNCTIONS-INFO-SNAPSHOT
+// endedMeanwhile reports whether a later writing transaction has ended on the server. Transaction IDs are assigned at the first write,
+// and xmax is one past the highest that has ended; see https://www.postgresql.org/docs/current/functions-info.html#FUNCTIONS-INFO-SNAPSHOT
+const endedMeanwhile = `
+SELECT pg_snapshot_xmax(pg_current_snapshot()) > pg_current_xact_id()`
+
+// writtenMeanwhile reports whether a handler may have written through some pool while this transaction held its claim: it also requires
+// that another connection to the database was active.
 //
 // A session of the same login counts as active if its state is hidden, as after SET ROLE. The question goes with COMMIT, so it
 // avoids the views, which may be revoked.
-const writtenMeanwhile = `
-SELECT pg_snapshot_xmax(pg_current_snapshot()) > pg_current_xact_id()
-   AND EXISTS (
-     SELECT FROM pg_stat_get_activity(NULL::int)
-     WHERE datid = (SELECT oid FROM pg_database WHERE datname = current_database()) AND pid <> pg_backend_pid()
-       AND coalesce(state_change > now(), pg_get_userbyid(usesysid) = session_user)
-   )`
+const writtenMeanwhile = endedMeanwhile + ` AND EXISTS (` + activeMeanwhile + `)`
+
+const activeMeanwhile = `
+SELECT FROM pg_stat_get_activity(NULL::int)
+WHERE datid = (SELECT oid FROM pg_database WHERE datname = current_database()) AND pid <> pg_backend_pid()
+  AND coalesce(state_change > now(), pg_get_userbyid(usesysid) = session_user)`
+
+// writtenBeside tells a handler that reads through a pool from one that writes through it, by the last statement of that connection.
+const writtenBeside = endedMeanwhile + ` AND EXISTS (` + activeMeanwhile + ` AND state = 'idle' AND query ~* '\m(insert|update|delete|merge|commit)\M')`
 
 // writtenOnlyElsewhere also requires that this transaction has touched no table but the store's, in schema $1.
 const writtenOnlyElsewhere = writtenMeanwhile + `
@@ -65,22 +73,19 @@ const writtenOnlyElsewhere = writtenMeanwhile + `
        AND NOT (nspname = $1 AND relname ~ '^(inbox|outbox|consumer|claim_audit|idempotency)(_|$)')
    )`
 
-// endedMeanwhile counts the later transactions with writes, up to the last that has ended. It is asked for a handler that has used its
-// transaction, and may write through the pool as well. Other code comes at random. The handler's own writes are as many in each run.
-const endedMeanwhile = `
-SELECT CASE WHEN (` + writtenMeanwhile + `)
-  THEN pg_snapshot_xmax(pg_current_snapshot())::text::bigint - pg_current_xact_id()::text::bigint - 1 ELSE 0 END`
-
-// enoughAlikeRuns is how many runs in a row must have the same count, and none before them a zero.
-const enoughAlikeRuns = 12
-
 // watchEvery is how many of a consumer's first units are watched, and the distance between later ones.
 const watchEvery = 100
+
+// mostWatched is the number of units after which a handler that has shown nothing is cleared.
+const mostWatched = 1000
 
 // watch returns the context for a handler.
 func (w *strayWrites) watch(ctx context.Context, seen *signs) context.Context {
 	if w.use == nil || w.use.Outside.Load() {
 		return ctx
+	}
+	if w.use.Trusted.Load() && !w.use.Cleared.Load() && !w.use.Borrowed.Load() {
+		w.glance.plan(ctx, w.use)
 	}
 	if units := w.use.Units.Load(); units >= watchEvery && units%watchEvery != 0 {
 		return ctx
@@ -94,21 +99,26 @@ func (w *strayWrites) look(used bool, seen *signs, schema string, last *db.Call)
 	if last != nil || w.use == nil {
 		return last
 	}
-	question, args := writtenMeanwhile, []any(nil)
+	ask := func(question string, args []any, answers ...any) *db.Call {
+		return &db.Call{SQL: question, Args: args, Each: func(scan func(...any) error) error { return scan(answers...) }}
+	}
 	switch {
 	case !used && !seen.asked.Load():
 		if w.use.Trusted.Load() || w.use.Unused.Load() >= enoughRuns {
 			return nil
 		}
+		return ask(writtenMeanwhile, nil, &w.meanwhile)
 	case w.use.Cleared.Load(), w.use.Outside.Load():
 		return nil
-	case seen.stated.Load(), used && !seen.borrowed.Load():
-		w.beside = new(int64)
-		return &db.Call{SQL: endedMeanwhile, Each: func(scan func(...any) error) error { return scan(w.beside) }}
-	default:
-		question, args = writtenOnlyElsewhere, []any{schema}
 	}
-	return &db.Call{SQL: question, Args: args, Each: func(scan func(...any) error) error { return scan(&w.meanwhile) }}
+	question, answer := endedMeanwhile, &w.overtaken
+	if seen.borrowed.Load() || w.use.Borrowed.Load() {
+		question, answer = writtenBeside, &w.beside
+	}
+	if seen.stated.Load() || used && !seen.borrowed.Load() {
+		return ask(question, nil, answer)
+	}
+	return ask(writtenOnlyElsewhere+`, (`+question+`)`, []any{schema}, &w.meanwhile, answer)
 }
 
 // count is called after COMMIT.
@@ -126,15 +136,23 @@ func (w *strayWrites) count(used bool, seen *signs) {
 	case seen.wrote.Load():
 		w.outside = "the handler has run Exec or CopyFrom on a pool"
 	case w.unused:
-	case w.beside != nil && *w.beside > 0 && w.use.Units.Load() < watchEvery:
-		if w.use.Beside.Swap(*w.beside) != *w.beside {
-			w.use.Alike.Store(0)
+	case w.meanwhile:
+		if w.use.Suspect.Add(1) == enoughRuns {
+			w.outside = fmt.Sprintf("the handler has run %d times without a statement in its claim's transaction, and each time something was written to the database", enoughRuns)
 		}
-		w.alike = w.use.Alike.Add(1) == enoughAlikeRuns
-	case !w.meanwhile:
+	case w.use.Wrote.Load():
+		w.besides = "the handler has run Exec or CopyFrom on a pool, with another context than its own"
+	case w.beside:
+		if w.use.Mixed.Add(1) >= enoughRuns {
+			w.besides = fmt.Sprintf("the handler uses a pool, and in %d runs in a row another connection has written meanwhile", enoughRuns)
+		}
+	case !w.overtaken, w.use.Glanced.Load() >= mostGlanced, w.use.Units.Load() >= mostWatched:
 		w.use.Cleared.Store(true)
-	case w.use.Suspect.Add(1) == enoughRuns:
-		w.outside = fmt.Sprintf("the handler has run %d times without a statement in its claim's transaction, and each time something was written to the database", enoughRuns)
+	default:
+		w.use.Suspect.Store(0)
+	}
+	if w.besides != "" {
+		w.use.Cleared.Store(true)
 	}
 	if w.outside != "" {
 		w.use.Outside.Store(true)
@@ -144,10 +162,8 @@ func (w *strayWrites) count(used bool, seen *signs) {
 // against returns the evidence against the handler and the remedy, once per consumer.
 func (w *strayWrites) against(remedy string) (seen, next string) {
 	switch {
-	case w.outside != "":
-		seen = w.outside
-	case w.alike:
-		seen = fmt.Sprintf("in %d runs in a row, other connections have committed the same number of transactions while the handler ran", enoughAlikeRuns)
+	case w.outside != "", w.besides != "":
+		seen = cmp.Or(w.outside, w.besides)
 	case !w.unused || w.use.Trusted.Load():
 		return "", ""
 	case w.meanwhile:
@@ -196,7 +212,8 @@ var ErrPoolInHandler = errors.New("pool is used inside a handler: use the transa
 // drivers can't be guarded, because database/sql hands out an open connection unless the driver reports it as broken.
 //
 // Without the guard, a consumer only warns. It notices a handler that passes its context to a pool's Exec or CopyFrom, in
-// the first 100 runs and then in every hundredth. It notices other writes within 20 runs, unless other code writes to the server all the time.
+// the first 100 runs and then in every hundredth. With any other context, or none, it looks at the handler's stack at a random moment
+// of up to 200 runs, so it may miss a quick write of a slow handler. For that, the goroutine has the profiler's label oncebox_watched.
 func GuardPool(config *pgxpool.Config) {
 	before := config.PrepareConn
 	config.PrepareConn = func(ctx context.Context, conn *pgx.Conn) (bool, error) {

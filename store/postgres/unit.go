@@ -249,6 +249,7 @@ func (u *unit) release() {
 		return
 	}
 	u.ended = true
+	u.glance.end(u.use)
 	if u.ownLock.stop(); u.handedOn {
 		return
 	}

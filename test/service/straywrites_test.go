@@ -31,7 +31,8 @@ func TestService_ReportsWritesThroughAPoolOfPgx(t *testing.T) {
 	checkStrayWrites(b.shop(),
 		func(ctx context.Context, tx pgx.Tx) error { return errorOf(tx.Exec(ctx, strayLine)) },
 		func(ctx context.Context) error { return errorOf(b.db.Pool.Exec(ctx, strayLine)) },
-		func(ctx context.Context) error { return b.db.Pool.QueryRow(ctx, strayLine).Scan(new(int)) })
+		func(ctx context.Context) error { return b.db.Pool.QueryRow(ctx, strayLine).Scan(new(int)) },
+		func(ctx context.Context) error { return b.db.Pool.QueryRow(ctx, `SELECT 1`).Scan(new(int)) })
 }
 
 func TestService_ReportsWritesThroughAPoolOfDatabaseSQL(t *testing.T) {
@@ -43,26 +44,31 @@ func TestService_ReportsWritesThroughAPoolOfDatabaseSQL(t *testing.T) {
 	checkStrayWrites(open(b, oncebox.SQL(db, postgres.Config{Schema: b.db.Schema}), b.config(on)),
 		func(ctx context.Context, tx *sql.Tx) error { return errorOf(tx.ExecContext(ctx, strayLine)) },
 		func(ctx context.Context) error { return errorOf(db.ExecContext(ctx, strayLine)) },
-		func(ctx context.Context) error { return db.QueryRowContext(ctx, strayLine).Scan(new(int)) })
+		func(ctx context.Context) error { return db.QueryRowContext(ctx, strayLine).Scan(new(int)) },
+		func(ctx context.Context) error { return db.QueryRowContext(ctx, `SELECT 1`).Scan(new(int)) })
 }
 
-// checkStrayWrites gets three ways to write: in the transaction, and by Exec and by QueryRow on the pool.
-func checkStrayWrites[Tx any](s *shop[Tx], inTx func(context.Context, Tx) error, exec, query func(context.Context) error) {
+// checkStrayWrites gets three ways to write: in the transaction, and by Exec and by QueryRow on the pool. read uses the pool too.
+func checkStrayWrites[Tx any](s *shop[Tx], inTx func(context.Context, Tx) error, exec, query, read func(context.Context) error) {
 	t := s.t
 	publish := func(ctx context.Context) error { return oncebox.Publish(ctx, "invoices", Invoiced{"o"}) }
-	unseen := context.WithoutCancel // such a write could be any other code's
-	derived := func(ctx context.Context) error {
+	unseen := context.WithoutCancel
+	derived := func(ctx context.Context, statement func(context.Context) error) error {
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
-		return exec(ctx)
+		return statement(ctx)
 	}
-	runs := 0
-	busy := func(ctx context.Context) (err error) { // as other code that writes all the time
-		runs++
-		for range 1 + runs%3 {
-			err = errors.Join(err, exec(unseen(ctx)))
+	requests := make(chan chan error)
+	defer close(requests)
+	go func() {
+		for answer := range requests {
+			answer <- exec(t.Context())
 		}
-		return err
+	}()
+	busy := func() error { // other code writes while the handler runs
+		answer := make(chan error)
+		requests <- answer
+		return <-answer
 	}
 	handlers := map[string]func(context.Context, Tx) error{
 		"wrong-exec":          func(ctx context.Context, _ Tx) error { return exec(ctx) },
@@ -72,11 +78,15 @@ func checkStrayWrites[Tx any](s *shop[Tx], inTx func(context.Context, Tx) error,
 		"wrong-unseen":        func(ctx context.Context, _ Tx) error { return exec(unseen(ctx)) },
 		"right":               inTx,
 		"right-idle":          func(context.Context, Tx) error { return nil },
-		"right-busy-publish":  func(ctx context.Context, _ Tx) error { return errors.Join(busy(ctx), publish(ctx)) },
-		"right-busy-unseen":   func(ctx context.Context, tx Tx) error { return errors.Join(busy(ctx), inTx(unseen(ctx), tx)) },
-		// These only seem wrong, so the doctor is not told.
-		"suspect-publish": func(ctx context.Context, _ Tx) error { return errors.Join(derived(ctx), publish(ctx)) },
-		"suspect-both":    func(ctx context.Context, tx Tx) error { return errors.Join(inTx(ctx, tx), derived(ctx)) },
+		"right-busy-publish":  func(ctx context.Context, _ Tx) error { return errors.Join(busy(), publish(ctx)) },
+		"right-busy-unseen":   func(ctx context.Context, tx Tx) error { return errors.Join(busy(), inTx(unseen(ctx), tx)) },
+		"right-reads":         func(ctx context.Context, tx Tx) error { return errors.Join(inTx(ctx, tx), read(ctx)) },
+
+		// These may be meant, so the doctor is not told.
+		"suspect-derived-publish":       func(ctx context.Context, _ Tx) error { return errors.Join(derived(ctx, exec), publish(ctx)) },
+		"suspect-derived-both":          func(ctx context.Context, tx Tx) error { return errors.Join(inTx(ctx, tx), derived(ctx, exec), busy()) },
+		"suspect-derived-query-publish": func(ctx context.Context, _ Tx) error { return errors.Join(derived(ctx, query), publish(ctx)) },
+		"suspect-query-both":            func(ctx context.Context, tx Tx) error { return errors.Join(inTx(ctx, tx), derived(ctx, query)) },
 	}
 	for name, handle := range handlers {
 		oncebox.Handle(s.Service, name, "orders", func(ctx context.Context, tx Tx, _ OrderPlaced) error { return handle(ctx, tx) })
@@ -87,14 +97,18 @@ func checkStrayWrites[Tx any](s *shop[Tx], inTx func(context.Context, Tx) error,
 		protector, err := consumer.New(s.Store(), config.Config)
 		require.NoError(t, err)
 		protected := protector.Middleware(handler)
-		for i := range 21 {
+		warned := func() int { return strings.Count(s.log.String(), `outside of its claim" consumer=`+name+" ") }
+		isWrong, runs := strings.HasPrefix(name, "wrong"), 21
+		if strings.Contains(name, "suspect") || strings.Contains(name, "busy") {
+			runs = 1000 // these show only at a glance
+		}
+		for i := 0; i < 21 || i < runs && warned() == 0; i++ {
 			msg, err := s.Encode(OrderPlaced{fmt.Sprint("o", i), 1})
 			require.NoError(t, err)
 			require.NoError(t, errorOf(protected(msg)))
 		}
-		isWrong := strings.HasPrefix(name, "wrong")
 		warnings := strings.Count(name, "wrong") + strings.Count(name, "suspect")
-		require.Equal(t, warnings, strings.Count(s.log.String(), `outside of its claim" consumer=`+name+" "), "%s\n%s", name, &s.log)
+		require.Equal(t, warnings, warned(), "%s\n%s", name, &s.log)
 
 		next, err := consumer.New(s.Store(), config.Config) // it reports with its first message
 		require.NoError(t, err)

@@ -4,7 +4,9 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"io/fs"
+	"strings"
 	"testing"
 
 	"entgo.io/ent/dialect"
@@ -16,6 +18,7 @@ import (
 	gormpostgres "gorm.io/driver/postgres"
 	"gorm.io/gorm"
 
+	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/test/libraries/databases/internal/ent"
@@ -97,6 +100,26 @@ func TestJoined_RepositoriesStayAsTheyAre(t *testing.T) {
 				require.NoError(t, bill(t.Context(), order{"by HTTP", 1}))
 				j.has("o1", "o2", "by HTTP")
 				require.NotContains(t, j.log.String(), "outside of its claim")
+			})
+		})
+	}
+}
+
+func TestJoined_ARepositoryThatTakesNoContextIsNoticed(t *testing.T) {
+	t.Parallel()
+	for name, open := range repositories {
+		t.Run(name, func(t *testing.T) {
+			onEachDriver(t, func(t *testing.T, j *joined) {
+				bill := open(t, j.db, j.driver)
+				billing, err := consumer.New(j.st, consumer.Config{Name: "billing", Key: consumer.MessageUUID(), Logger: j.logger()})
+				require.NoError(t, err)
+				for run := 0; !strings.Contains(j.log.String(), "outside of its claim"); run++ {
+					require.Less(t, run, 1000)
+					id := fmt.Sprint("o", run)
+					require.NoError(t, billing.Deliver(t.Context(), consumer.Delivery{Topic: "orders", ID: id}, func(ctx context.Context) error {
+						return errors.Join(bill(ctx, order{id, 1}), bill(context.Background(), order{id + " again", 1}))
+					}))
+				}
 			})
 		})
 	}

@@ -295,8 +295,12 @@ type TxUse struct {
 	// one did not.
 	Suspect atomic.Int64
 	Cleared atomic.Bool
-	// Beside is how many other transactions have ended during its last run, and Alike in how many runs in a row.
-	Beside, Alike atomic.Int64
+	// Mixed counts those that seem to have written elsewhere as well.
+	Mixed atomic.Int64
+	// Glanced counts the goroutines whose stacks were read for it. Wrote and Borrowed are what those have shown of a pool.
+	// Took is the length of the last such run.
+	Glanced, Took   atomic.Int64
+	Wrote, Borrowed atomic.Bool
 	// Outside is [store.Link].Outside. Told means that no further warning is due.
 	Outside, Told atomic.Bool
 
