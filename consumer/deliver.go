@@ -50,7 +50,7 @@ type Delivery struct {
 //
 //   - when ctx has ended; a running handler gets [Config].ShutdownGrace first,
 //   - if Topic is empty, or the consumer's Key is [NoMessages],
-//   - in observe mode, which returns the error of handle as if oncebox were absent.
+//   - in observe mode, which returns the error of handle, or of its COMMIT, as if oncebox were absent.
 //
 // After an error, leave the loop or have the broker redeliver the message. On Kafka, the commit of a later record would skip it.
 func (c *Consumer) Deliver(ctx context.Context, delivery Delivery, handle func(ctx context.Context) error) error {
@@ -70,6 +70,9 @@ func (c *core) deliver(ctx context.Context, d Delivery, handle func(context.Cont
 	c.shared.CheckSetup()
 	c.loops.note(d.Topic)
 	original := d.message()
+	ending, end := context.WithCancel(context.WithoutCancel(ctx)) // a message's own deadline would give its handler no grace
+	defer end()
+	defer context.AfterFunc(ctx, end)()
 	var own error
 	handler := recoverer(func(msg *message.Message) ([]*message.Message, error) { return nil, handle(msg.Context()) })
 	protected := recoverer(wrap(nil, dispatch{}, func(msg *message.Message) ([]*message.Message, error) {
@@ -78,7 +81,7 @@ func (c *core) deliver(ctx context.Context, d Delivery, handle func(context.Cont
 	}))
 	for ctx.Err() == nil {
 		msg := original.Copy()
-		msg.SetContext(ctx)
+		msg.SetContext(ending)
 		delay, said := WithNackDelay(msg), arrive(msg)
 		said.topic, said.Stamp, said.Doubt = d.Topic, d.Sent, &c.loops.doubt
 		_, err := protected(msg)
@@ -89,6 +92,9 @@ func (c *core) deliver(ctx context.Context, d Delivery, handle func(context.Cont
 			return own
 		}
 		if !engine.IsBlameless(err) {
+			if c.observes() { // it counts no attempts
+				return err
+			}
 			c.shared.LogFault(ctx, slog.LevelWarn, "message has failed, and is retried", "topic", d.Topic, "cause", mask.Pattern(err.Error()))
 		}
 		deadline.Sleep(ctx, min(delay.Or(DefaultNackDelay), MaxNackHold))

@@ -123,7 +123,7 @@ func (e *effort) holdStep() outcome {
 	if e.mayBeUndone(state) && !lost.decided(askUndone, func(store.SagaEntry) bool { return true }) {
 		questions = askUndone
 		if slices.ContainsFunc(state.Done, func(done store.DoneStep) bool { return e.plan[e.plan.index(done.Name)].Undo == commanded }) {
-			questions += "; to find out, ask the command's receiver"
+			questions += "; to find out, ask the command's receiver, and turn back too if the restore has lost its step there"
 		}
 	}
 	isRetry := func(next store.SagaEntry) bool {

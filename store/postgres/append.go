@@ -265,7 +265,7 @@ func (a sqlTxAppender) Append(ctx context.Context, messages ...store.Message) er
 	if err := a.store.checkMessages(messages); err != nil || rebuild.Mutes(ctx) {
 		return err
 	}
-	if handlers, is := ctx.Value(sqlTxKey{}).(*handlerTx); is && a.store.joins.Load() { // a.tx may be a savepoint in it
+	if handlers, is := ctx.Value(sqlTxKey{}).(*handlerTx); is && a.store.joins() { // a.tx may be a savepoint in it
 		return a.store.appendNow(ctx, a.tx, handlers.assign(ctx, messages))
 	}
 	return a.store.appendNow(ctx, a.tx, withIDs(messages))

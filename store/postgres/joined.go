@@ -1,11 +1,16 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
+	"errors"
 	"log/slog"
 
+	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/store/postgres/internal/joined"
+	"github.com/oncebox/oncebox/store/postgres/internal/sqltext"
 )
 
 // Joined returns a handle to give to GORM, sqlx, ent, bun or sqlc in place of the pool. A statement that has a handler's context, or
@@ -17,7 +22,11 @@ import (
 //   - A repository's own transaction is a savepoint. One that is begun without a context goes where its first statement does.
 //   - Any other write has a savepoint to itself, which takes two more round trips. So the handler can go on after a constraint has
 //     refused it. After any other failed statement, the attempt fails.
-//   - Each result is read whole into memory, and goroutines take turns.
+//   - Each result is read whole into memory. Goroutines take turns, and wait for the end of each other's transactions.
+//   - The transaction of [SQLTxFrom] is one of such a handle too. So it takes no statement that was prepared elsewhere.
+//
+// In observe mode all statements run on the pool, unless the handler has asked for its transaction. So do those of a leased handler,
+// except with the context of its settlement. The first such write is logged.
 //
 // These fail with an error that names the cause, and so does the attempt:
 //
@@ -25,17 +34,55 @@ import (
 //   - BEGIN, COMMIT or ROLLBACK as a statement, and a transaction that is still open when the handler returns
 //   - the rollback of a repository's transaction if others have written or published while it was open
 //   - a statement with the handler's context in a transaction that has begun on the pool
+//   - a consumer's handler that returns nil after its context has ended, since a statement may have failed unseen
 //
 // A statement of a goroutine that outlives its handler fails with [store.ErrTxClosed], and is logged.
 func (s *SQLStore) Joined() *sql.DB {
-	s.joins.Store(true)
+	if s.lender.Load() == nil {
+		if own := joined.Open(s.pool, s.joiningOf, nil); !s.lender.CompareAndSwap(nil, own) {
+			_ = own.Close() // it has no connection
+		}
+	}
 	return joined.Open(s.pool, func(ctx context.Context) joined.Handler {
-		tx, is := ctx.Value(sqlTxKey{}).(*handlerTx)
-		if !is || tx.unit != nil && tx.unit.store.pool != s.pool { // that may be another database
+		found := s.joiningOf(ctx)
+		if in, is := found.(joining); is && in.tx.unit != nil && in.tx.unit.observes && in.tx.borrowed.Load() == nil {
 			return nil
 		}
-		return joining{tx, s}
-	})
+		return found
+	}, s.warnIfLeased)
+}
+
+// joins reports whether the program has called Joined.
+func (s *SQLStore) joins() bool { return s.lender.Load() != nil }
+
+func (s *SQLStore) joiningOf(ctx context.Context) joined.Handler {
+	tx, is := ctx.Value(sqlTxKey{}).(*handlerTx)
+	if !is || tx.unit != nil && tx.unit.store.pool != s.pool { // that may be another database
+		return nil
+	}
+	return joining{tx, s}
+}
+
+func (s *SQLStore) warnIfLeased(ctx context.Context, query string) {
+	switch sqltext.FirstWord(query) {
+	case "INSERT", "UPDATE", "DELETE", "MERGE":
+		if _, err := provider.Reference(ctx); !errors.Is(err, provider.ErrNoIntent) && !s.toldOfLeased.Swap(true) {
+			s.logger.WarnContext(ctx, "a leased handler writes outside of its settlement", "risk", "a retry repeats the write",
+				"next", "write in the function of consumer.Settle, with the context that this function is given")
+		}
+	}
+}
+
+var errEndedUnseen = errors.New("the handler has returned nil after its context had ended, so one of its statements may not have run")
+
+// checkContext is for a handler that has returned nil. database/sql refuses a statement whose context has ended before any driver sees it.
+// The error waits for COMMIT, where a lost transaction has the better one.
+func (t *handlerTx) checkContext() {
+	if t.unit.store.joins() && !t.unit.observes && bell.Closed(t.ends) {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.dropped = cmp.Or(t.dropped, errEndedUnseen)
+	}
 }
 
 // joining is a handler's transaction as a [joined.Handler].

@@ -32,8 +32,9 @@ import (
 type SQLStore struct {
 	ledger
 	pool *sql.DB
-	// joins is set by [SQLStore.Joined].
-	joins atomic.Bool
+	// lender is nil until [SQLStore.Joined] is called. It is a handle that the program can neither close nor limit.
+	lender       atomic.Pointer[sql.DB]
+	toldOfLeased atomic.Bool
 
 	logger   *slog.Logger
 	warnings *logs.Tally
@@ -72,6 +73,8 @@ type handlerTx struct {
 	roles *roles    // nil: of WithSQLTx
 
 	savepoints *joined.Savepoints
+	borrowed   atomic.Pointer[sql.Tx] // see joined.Lend; set under mu
+	ends       <-chan struct{}        // with its handler's context
 
 	used    atomic.Bool // by the store, for a handler
 	guarded atomic.Bool // see refuseCommit; set under mu
@@ -101,6 +104,7 @@ func (t *handlerTx) incomplete() error {
 // close seals the transaction against further messages.
 func (t *handlerTx) close() {
 	unfinished := t.savepoints.Unfinished() // the mutex would wait for a goroutine's statement
+	defer t.takeBack()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.outgoing.closed {
@@ -134,7 +138,7 @@ func SQLTxFrom(ctx context.Context) (*sql.Tx, error) {
 		}
 		if tx.unit != nil {
 			tx.unit.signs.asked.Store(true)
-			tx.lend(ctx)
+			return tx.lend(ctx), nil
 		}
 		return tx.Tx, nil
 	}
@@ -154,7 +158,7 @@ func (s *SQLStore) Begin(ctx context.Context, claim store.Claim) (store.Unit, *s
 	if err != nil {
 		return nil, nil, err
 	}
-	u.tx.outgoing.ids.Namespace = u.namespace()
+	u.tx.outgoing.ids.Namespace, u.observes = u.namespace(), claim.Consumer.Shadow
 	held, err := s.claimStepwise(ctx, db.SQLSession{On: u.tx.Tx}, claim, consumer.ID, &u.turn)
 	consumer.Met(held, err)
 	switch u.met(err); {
@@ -242,9 +246,10 @@ type sqlUnit struct {
 
 	unchecked atomic.Bool // see errRoleUnchecked
 
-	useless bool // its connection is
-	settles bool // it records the end of a leased intent
-	locks   bool // it began by locking the instance of a saga
+	observes bool // its claim is one of observe mode
+	useless  bool // its connection is
+	settles  bool // it records the end of a leased intent
+	locks    bool // it began by locking the instance of a saga
 
 	conn    *sql.Conn   // of a consumer's unit; nil: the transaction has one of the pool
 	before  []db.Call   // go before COMMIT in a batch
@@ -291,6 +296,7 @@ func (u *sqlUnit) Done(int) (last bool, err error) {
 	if u.isBusy() {
 		return false, errRowsOpen
 	}
+	u.tx.checkContext()
 	return false, nil
 }
 
@@ -311,6 +317,7 @@ func (u *sqlUnit) broke(err error) error {
 // Context returns parent with the transaction in it.
 func (u *sqlUnit) Context(parent context.Context) context.Context {
 	u.ownLock.watch(parent, &u.store.ledger, u.use, u.tx.outgoing.ids.Claim)
+	u.tx.ends = parent.Done()
 	return context.WithValue(u.watch(parent, &u.signs), sqlTxKey{}, u.tx)
 }
 
@@ -367,6 +374,11 @@ func (u *sqlUnit) finish(ctx context.Context) error {
 
 // undo rolls back. It ignores that lib/pq refuses to once a statement has ended the transaction.
 func (u *sqlUnit) undo() error {
+	if u.savepoints.MayHoldLock() {
+		ctx, cancel := context.WithTimeout(context.Background(), db.DefaultEndTimeout)
+		defer cancel()
+		_, _ = u.tx.ExecContext(ctx, `ROLLBACK; SELECT pg_advisory_unlock_all()`) // else the session has ended, and its locks too
+	}
 	err := u.tx.Rollback()
 	if err != nil && strings.HasSuffix(err.Error(), "unexpected transaction status idle") {
 		return nil

@@ -124,6 +124,7 @@ func (b *sqlBatch) Context(parent context.Context, claim int) context.Context {
 		parent = b.holder.stoppable(parent)
 	}
 	b.ownLock.watchBatch(parent, &b.store.ledger, b.use, b.claims[claim].ID)
+	b.handlers[claim].ends = parent.Done()
 	return context.WithValue(b.watch(parent, &b.signs), sqlTxKey{}, b.handlers[claim])
 }
 
@@ -137,6 +138,7 @@ func (b *sqlBatch) comesLater(own *handlerTx, claim dedup.ClaimID) bool {
 // Done closes the transaction to a handler, as far as that is possible; see [SQLTxFrom]. It can't know of a SET.
 func (b *sqlBatch) Done(claim int) (last bool, err error) {
 	b.handlers[claim].close()
+	b.handlers[claim].checkContext()
 	b.holder.seen(time.Now())
 	return false, cmp.Or(b.checkWaits(), b.committable())
 }

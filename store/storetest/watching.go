@@ -201,6 +201,16 @@ func overviews() []fact {
 			state := b.seen(billing)
 			require.Equal(t, []int64{3, 2, 1}, []int64{state.Processing, state.Stuck, state.Unresolved})
 		}},
+		{"a record is counted whose outcome stays unknown while a client keeps retrying", withRecords | withWatched, func(t *testing.T, b bench) {
+			lease := b.own(recordOf(t, "1"))
+			for range 9 {
+				require.NoError(t, b.Records.ReleaseRecord(t.Context(), lease, store.Release{Counted: true}))
+				require.Zero(t, b.seen(billing).Stuck)
+				lease = b.reclaim(recordOf(t, "1"))
+			}
+			require.NoError(t, b.Records.ReleaseRecord(t.Context(), lease, store.Release{Counted: true}))
+			require.EqualValues(t, 1, b.seen(billing).Stuck)
+		}},
 		{"dead letters are counted, with the time of the latest", withUnits | withLetters | withWatched, func(t *testing.T, b bench) {
 			b.finish(claimOf(t, "1"), "one")
 			require.Zero(t, b.seen(billing).LetterAt)

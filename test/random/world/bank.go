@@ -140,6 +140,11 @@ func (b *bank) post(ctx context.Context, transport http.RoundTripper, line strin
 
 // lookUp is a reconciler, which finds movements by their references. It can't decide about a fee without its charge or refund.
 func (b *bank) lookUp(ctx context.Context, _ consumer.Pending) (consumer.Finding, error) {
+	return b.lookUpAnd(ctx, func(movement) error { return nil })
+}
+
+// lookUpAnd calls book with what it finds.
+func (b *bank) lookUpAnd(ctx context.Context, book func(movement) error) (consumer.Finding, error) {
 	if b.isAway() {
 		return consumer.Finding{}, dedup.NotNow(errors.New("the bank is away"))
 	}
@@ -153,7 +158,7 @@ func (b *bank) lookUp(ctx context.Context, _ consumer.Pending) (consumer.Finding
 		case strings.HasPrefix(one.kind, feeOf):
 			finding = consumer.Finding{}
 		default:
-			return consumer.TookEffect(store.Answer{Body: fmt.Appendf(nil, `{"ID":%q}`, one.id)}, "is on the statement"), nil
+			return consumer.TookEffect(store.Answer{Body: fmt.Appendf(nil, `{"ID":%q}`, one.id)}, "is on the statement"), book(one)
 		}
 	}
 	return finding, nil

@@ -66,7 +66,7 @@ func (w *world) deploy(s step) {
 		w.ledger.endHolding()
 	}
 	for _, r := range w.readers(w.program) {
-		if s.HasAny("lanes", "hold") && w.homes[r.service] == db {
+		if s.HasAny("lanes", "hold") && w.homes[r.service] == db && !w.isLoop(r) {
 			w.site.PrepareLanes(r.name, r.topic)
 		}
 	}

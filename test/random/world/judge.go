@@ -57,7 +57,7 @@ const (
 	erasureDrops = "and messages that `erase --drop` removes, are never handled."
 	// Nor for one that was old enough to be among a loss, once `oncebox stuck` has named that.
 	lossIsSaid = "If the broker deletes messages that a consumer has not read, the service reports that until an operator answers."
-	// A saga may time out once its answer or its payment is among such a loss, or has waited past its consumer's retention.
+	// A saga may time out once its answer or its payment is among such a loss, or one of them or its command has waited past its consumer's retention.
 	goneHoldsNothing = "One that has become a dead letter, or whose loss an operator has acknowledged, holds no timeout."
 	// No event is owed if the retirement of a rebuilt consumer has named its letter.
 	unpublishedIsListed = "Retiring the earlier consumer lists its dead letters for which neither has published."

@@ -21,6 +21,9 @@ var knownFailures []knownFailure
 
 // mendedStories have each shown a fault once. A test plays them in memory and on real servers.
 var mendedStories = []string{
+	"open mall reconciler; upset bank breaks second; buy b3 split eager",
+	"open mall paying reconciler loops; send o1 flaky; restore payments",
+	"open mall forever; checkout c1; pause stock; restore shop; sleep 960h",
 	"open mall reconciler; upset bank breaks; buy b1 eager",
 	"send o1; resend o1 unreadable; restore payments; sleep 960h",
 	"open mall reminders; pay c1; send o1; sleep 25h; restore shop; sleep 960h",

@@ -255,7 +255,7 @@ func (l *ledger) failureOf(effect, id string) error {
 	case one.Has("no-stock") && effect == "reserve":
 		l.excused[id] = true
 		return dedup.Permanent(errors.New("no stock"))
-	case one.Has("failing") && slices.Contains([]string{"billing", "billing-2", "reserve"}, effect), one.Has("unbooked") && effect == "paying":
+	case one.Has("failing") && slices.Contains([]string{"billing", "billing-2", "auditing", "reserve"}, effect), one.Has("unbooked") && effect == "paying":
 		l.excused[id] = true
 		return errors.New("a table is missing")
 	}

@@ -217,10 +217,10 @@ func (o operator) letters(which repair.ListLetters) (all []letter) {
 			read.effect = whole.Metadata["name"]
 		}
 		// Only a letter whose handler has failed, or that can't be read, is promised to hold its key.
-		if !read.intent.holds || whole.Class == dedup.ClassExpired || whole.Class == dedup.ClassKeyReused {
+		if !read.intent.holds || o.isLoop(r) || whole.Class == dedup.ClassExpired || whole.Class == dedup.ClassKeyReused {
 			read.intent.passable[r.name] = true
 		}
-		if whole.Class == dedup.ClassExpired && movesSagas(r.name) {
+		if whole.Class == dedup.ClassExpired && movesSagas(r.name) || one.Prospect == store.TooOld && r.topic == topicDepot {
 			o.ledger.excuse(read.intent.Name)
 		}
 		all = append(all, read)
@@ -394,6 +394,8 @@ func (o operator) decideSaga(one store.Saga) {
 	case isCommand && !one.Undoing && strings.HasSuffix(one.Reason, "if it never came, turn back"):
 		premise = repair.IfGivenUp
 	case !isCommand && one.Awaiting && strings.Contains(one.Reason, "may have been compensated") && o.stands("reserve", of):
+	case !isCommand && strings.Contains(one.Reason, "has lost its step there") && !o.stands("reserve", of):
+		premise = repair.IfGivenUp
 	case !isCommand && one.Awaiting && len(of.paid) < of.payments():
 		premise = repair.IfGivenUp
 	case !isCommand && one.Awaiting:
@@ -473,7 +475,7 @@ func (w *world) erase(s step) {
 }
 
 func (w *world) pause(s step) {
-	if r, ok := w.reader(s.Name); ok && !w.homes[r.service].away {
+	if r, ok := w.reader(s.Name); ok && !w.homes[r.service].away && !w.isLoop(r) {
 		w.operatorAt(w.homes[r.service], nil).do(repair.PauseConsumer{Consumer: r.name})
 		w.pass(lifecycle.ObeyedWithin + time.Second)
 	}

@@ -22,7 +22,7 @@ import (
 //
 //	orders   ─► billing, billing-2 ─► invoices ─► paying ─► the bank
 //	         │                     └► reminders ─► reminding, ten minutes later
-//	         └► mailer
+//	         └► mailer, auditing
 //	carts    ─► selling ─► a saga ─► stock, till ─► the bank; it awaits payments ─► clearing, deposit, balance
 //	prices   ─► pricing, which skips older versions
 //	requests and webhooks ─► notes ─► noting
@@ -100,6 +100,7 @@ func (w *world) readers(of program) (all []reader) {
 	add(!of.replaced, "shop", topicOrders, "billing")
 	add(of.rebuilt, "shop", topicOrders, "billing-2")
 	add(of.mailer, "shop", topicOrders, "mailer")
+	add(w.setup.Has("loops"), "shop", topicOrders, "auditing")
 	add(w.setup.Has("reminders"), "shop", topicReminders, "reminding")
 	add(w.setup.Has("paying"), "payments", topicInvoices, "paying")
 	add(mentions(w.story, "request") || mentions(w.story, "hook"), "shop", topicNotes, "noting")
@@ -143,7 +144,11 @@ func newService[Tx any](w *world, db *database, p *process, on oncebox.Database[
 	})}
 	s.describe()
 	for _, one := range w.readers(p.program) {
-		if w.homes[one.service] == db {
+		switch {
+		case w.homes[one.service] != db:
+		case w.isLoop(one):
+			s.Go(func(ctx context.Context) error { return s.loop(ctx, one) })
+		default:
 			s.subscribe(one)
 			s.Configure(func(c *oncebox.Settings) { p.program.configure(c, one, db.number) }, one.name)
 		}
@@ -280,13 +285,16 @@ func (s service[Tx]) recovery() consumer.Recovery {
 	return consumer.SafeToRepeat(23 * time.Hour)
 }
 
+func (s service[Tx]) recoveryOfPaying() consumer.Recovery {
+	if s.world.setup.Has("abandon") {
+		return consumer.Abandon()
+	}
+	return s.recovery()
+}
+
 func (s service[Tx]) addPaying(r reader) {
 	move := s.world.bank.client(s.process.link.Killed())
-	recovery := s.recovery()
-	if s.world.setup.Has("abandon") {
-		recovery = consumer.Abandon()
-	}
-	oncebox.HandleLeased(s.Service, r.name, r.topic, recovery,
+	oncebox.HandleLeased(s.Service, r.name, r.topic, s.recoveryOfPaying(),
 		func(ctx context.Context, due invoice) (receipt, error) {
 			s.world.ledger.noteRun(r.name, due.ID)
 			return receipt{due.ID}, move(ctx, "charge", due.ID)

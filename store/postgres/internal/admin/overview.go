@@ -94,9 +94,9 @@ LEFT JOIN (
 ) AS seen ON seen.consumer = consumer.id
 LEFT JOIN (
   SELECT counted.consumer, count(*) FILTER (WHERE NOT counted.ended) AS processing,
-         count(*) FILTER (WHERE counted.locked_until <= (SELECT oncebox.clock() - interval '1 minute')) AS stuck
+         count(*) FILTER (WHERE counted.locked_until <= (SELECT oncebox.clock() - interval '1 minute') OR counted.ended AND counted.attempts >= 10) AS stuck
   FROM (
-    SELECT consumer, ended, locked_until
+    SELECT consumer, ended, locked_until, attempts
     FROM oncebox.idempotency_store
     WHERE status = 'PROCESSING' AND NOT released
     ORDER BY locked_until

@@ -21,6 +21,7 @@ type conn struct {
 	undecided *sql.TxOptions
 	onPool    *sql.Tx
 	inHandler *savepoint
+	lent      bool // it is the handler's own; see Lend
 }
 
 var _ interface {
@@ -49,6 +50,7 @@ type session interface {
 // route sets c.handler for the next statement: nil means the pool.
 func (c *conn) route(ctx context.Context) error {
 	switch found := c.find(ctx); {
+	case c.lent:
 	case c.onPool != nil && found != nil, c.inHandler != nil && found != nil && found.Savepoints() != c.handler.Savepoints():
 		return refuse(ctx, found, errForeignTx)
 	case c.inHandler != nil:
@@ -65,10 +67,13 @@ func (c *conn) route(ctx context.Context) error {
 
 // run runs a statement after [conn.route].
 func (c *conn) run(ctx context.Context, query string, statement func(on session) error) error {
+	if c.handler == nil {
+		c.outside(ctx, query)
+	}
 	switch {
 	case c.handler != nil:
-		return use(ctx, c.handler, func(tx *sql.Tx, all *Savepoints) error {
-			return all.run(ctx, tx, c.inHandler, query, func() error { return statement(tx) })
+		return inTurn(ctx, c.handler, c.inHandler, func(tx *sql.Tx, all *Savepoints) error {
+			return all.run(ctx, tx, c.inHandler, c.lent, query, func() error { return statement(tx) })
 		})
 	case c.onPool != nil:
 		return statement(c.onPool)
@@ -157,6 +162,10 @@ func (c *conn) Begin() (driver.Tx, error) { return c.BeginTx(context.Background(
 // BeginTx leaves a transaction without a context, as that of [sql.DB.Begin], to its first statement.
 func (c *conn) BeginTx(ctx context.Context, asked driver.TxOptions) (driver.Tx, error) {
 	options := &sql.TxOptions{Isolation: sql.IsolationLevel(asked.Isolation), ReadOnly: asked.ReadOnly}
+	if options.Isolation == levelLent {
+		c.handler, c.lent = c.find(ctx), true
+		return c, nil
+	}
 	if ctx == context.Background() || ctx == context.TODO() {
 		c.undecided = options
 		return c, nil
@@ -170,7 +179,7 @@ func (c *conn) BeginTx(ctx context.Context, asked driver.TxOptions) (driver.Tx, 
 // begin waits until ctx ends. A transaction on the pool is rolled back when lasting does.
 func (c *conn) begin(ctx, lasting context.Context, options *sql.TxOptions) (err error) {
 	if c.handler != nil {
-		err = use(ctx, c.handler, func(tx *sql.Tx, all *Savepoints) (err error) {
+		err = inTurn(ctx, c.handler, nil, func(tx *sql.Tx, all *Savepoints) (err error) {
 			c.inHandler, err = all.begin(ctx, tx, options)
 			return err
 		})
@@ -190,9 +199,11 @@ func (c *conn) Commit() error   { return c.end((*sql.Tx).Commit, (*Savepoints).c
 func (c *conn) Rollback() error { return c.end((*sql.Tx).Rollback, (*Savepoints).rollBack) }
 
 func (c *conn) end(onPool func(*sql.Tx) error, inHandler func(*Savepoints, context.Context, *sql.Tx, *savepoint) error) error {
-	tx, own := c.onPool, c.inHandler
-	c.undecided, c.onPool, c.inHandler = nil, nil, nil
+	tx, own, lent := c.onPool, c.inHandler, c.lent
+	c.undecided, c.onPool, c.inHandler, c.lent = nil, nil, nil, false
 	switch ctx := context.Background(); {
+	case lent && !c.handler.HasReturned():
+		return refuse(ctx, c.handler, errByCall)
 	case tx != nil:
 		return onPool(tx)
 	case own != nil && c.handler.HasReturned(): // which has forbidden its COMMIT

@@ -32,6 +32,7 @@ var (
 	errCrossed  = errors.New("the rollback of a repository's transaction would also undo what was written or published beside it; " +
 		"write through that transaction, or after its end")
 	errNested    = errors.New("a savepoint can't be used while another transaction of the handler is open")
+	errByCall    = fmt.Errorf("the handler has called Commit or Rollback on its transaction: %w", store.ErrManagedTx)
 	errForeignTx = errors.New("a statement has the handler's context, but its transaction began without it, and would commit apart; " +
 		"pass the context to BeginTx")
 	errByText = fmt.Errorf("a statement that begins or ends a transaction was refused; use BeginTx: %w", store.ErrManagedTx)
@@ -47,11 +48,15 @@ type Savepoints struct {
 	Level sql.IsolationLevel
 
 	running atomic.Int32
+	locks   atomic.Bool // see MayHoldLock
 
 	mu      sync.Mutex // guards the rest, and is held during statements
 	stack   []*savepoint
 	made    int
 	refused error
+	// owner is the goroutine that has begun those of the stack. freed is nil unless another one waits.
+	owner string
+	freed chan struct{}
 }
 
 type savepoint struct {
@@ -70,6 +75,7 @@ func use(ctx context.Context, of Handler, statements func(*sql.Tx, *Savepoints) 
 	return of.Use(ctx, errOutlives, func(tx *sql.Tx) error {
 		all.mu.Lock()
 		defer all.mu.Unlock()
+		defer all.wake()
 		return statements(tx, all)
 	})
 }
@@ -104,6 +110,10 @@ func (s *Savepoints) Unfinished() error {
 	return s.refused
 }
 
+// MayHoldLock reports whether a statement may have taken an advisory lock of the session. After a failure, the statement
+// that would release it fails too, and a rollback leaves it.
+func (s *Savepoints) MayHoldLock() bool { return s.locks.Load() }
+
 // Cross notes a write of the store's, such as an event.
 func (s *Savepoints) Cross() {
 	s.mu.Lock()
@@ -136,19 +146,11 @@ func (s *Savepoints) begin(ctx context.Context, tx *sql.Tx, options *sql.TxOptio
 	}
 	s.made++
 	own := &savepoint{name: fmt.Sprint("oncebox_joined_", s.made), readOnly: options.ReadOnly}
-	if _, err := s.control(ctx, tx, own.beginning()); err != nil {
+	if _, err := s.control(ctx, tx, `SAVEPOINT `+own.name); err != nil {
 		return nil, s.refuseAfter(err)
 	}
-	s.stack = append(s.stack, own)
+	s.stack, s.owner = append(s.stack, own), goroutine()
 	return own, nil
-}
-
-// beginning relies on the end of a subtransaction to allow writes again; see CommitSubTransaction in Postgres.
-func (p *savepoint) beginning() string {
-	if p.readOnly {
-		return `SAVEPOINT ` + p.name + `; SET TRANSACTION READ ONLY`
-	}
-	return `SAVEPOINT ` + p.name
 }
 
 // commit rolls back after a failed statement, as a pool does.
@@ -179,10 +181,13 @@ func (s *Savepoints) release(ctx context.Context, tx *sql.Tx) error {
 
 // rollBack begins the savepoints above own again. They have written nothing, or own would be crossed.
 func (s *Savepoints) rollBack(ctx context.Context, tx *sql.Tx, own *savepoint) error {
+	if own.readOnly && own.crossed && !own.committed { // it has nothing to undo, unless it has failed
+		return s.commit(ctx, tx, own)
+	}
 	at := slices.Index(s.stack, own)
 	statements := []string{`ROLLBACK TO ` + own.name, `RELEASE ` + own.name}
 	for _, above := range s.stack[at+1:] {
-		statements = append(statements, above.beginning())
+		statements = append(statements, `SAVEPOINT `+above.name)
 	}
 	if _, err := s.control(ctx, tx, strings.Join(statements, "; ")); err != nil {
 		return s.refuse(err)
@@ -196,22 +201,29 @@ func (s *Savepoints) rollBack(ctx context.Context, tx *sql.Tx, own *savepoint) e
 // readsOnly stands for the text of a statement that needs no savepoint.
 const readsOnly = "SELECT"
 
-// run runs a statement of the transaction own, or of none.
-func (s *Savepoints) run(ctx context.Context, tx *sql.Tx, own *savepoint, query string, statement func() error) error {
+// run runs a statement of the transaction own, or of none. plain means that it is one of the handler's own transaction; see [Lend].
+func (s *Savepoints) run(ctx context.Context, tx *sql.Tx, own *savepoint, plain bool, query string, statement func() error) error {
 	said := sqltext.ReadGist(query)
+	if said.Leaves && strings.Contains(strings.ToLower(query), "advisory_lock") {
+		s.locks.Store(true)
+	}
 	beside := slices.ContainsFunc(s.stack, func(one *savepoint) bool { return one != own && !one.committed })
 	saves := said.Controls == "SAVEPOINT" || said.Controls == "RELEASE" || said.Controls == "ROLLBACK" || said.Several && said.Saves
 	switch {
 	case said.Ends != "", said.Controls == "BEGIN", said.Controls == "START":
 		return s.refuse(errByText)
-	case saves && (beside || own != nil && own.crossed):
+	case saves && beside:
 		return s.refuse(errNested)
+	case saves && own != nil && own.crossed && (said.Controls == "ROLLBACK" || said.Several):
+		return s.refuse(errCrossed)
+	case own != nil && own.readOnly && !saves && said.Controls == "":
+		return s.runReadOnly(ctx, tx, beside, statement)
 	case beside:
 		if said.Leaves { // a rollback takes settings and locks back too
 			s.cross(own)
 		}
 		return s.runBeside(ctx, tx, own, statement)
-	case own != nil, saves, said.Controls != "", sqltext.FirstWord(query) == readsOnly:
+	case own != nil, plain, saves, said.Controls != "", sqltext.FirstWord(query) == readsOnly:
 		return statement()
 	}
 	if _, err := s.control(ctx, tx, beginAlone); err != nil {
@@ -242,6 +254,19 @@ func (s *Savepoints) endAlone(ctx context.Context, tx *sql.Tx, failed error) err
 	}
 	_, err := s.control(ctx, tx, ending) // after an error the transaction is aborted or lost
 	return cmp.Or(failed, err)
+}
+
+// runReadOnly forbids writes for one statement, so that others can still write beside its transaction. The end of a subtransaction allows
+// them again; see CommitSubTransaction in Postgres.
+func (s *Savepoints) runReadOnly(ctx context.Context, tx *sql.Tx, beside bool, statement func() error) error {
+	if _, err := s.control(ctx, tx, beginAlone+`; SET TRANSACTION READ ONLY`); err != nil {
+		return err
+	}
+	failed := statement()
+	if beside && db.SQLState(failed) != "" { // the rollback of another would hide it
+		return s.refuse(failed)
+	}
+	return s.endAlone(ctx, tx, failed)
 }
 
 // runBeside is run while other transactions are open. It asks the server whether the statement has written, since any SELECT may.

@@ -3,6 +3,7 @@
 //
 //	conn.go      where a statement goes: start here
 //	handler.go   the savepoints in a handler's transaction, and what is refused there
+//	turns.go     how the goroutines of a handler take turns
 //	prepared.go  prepared statements
 //	rows.go      results
 package joined
@@ -18,10 +19,20 @@ import (
 const mostIdle = 1024
 
 // Open returns the handle. find returns the handler of a context if its transaction is one of pool, and otherwise nil.
-func Open(pool *sql.DB, find func(context.Context) Handler) *sql.DB {
-	db := sql.OpenDB(&connector{pool: pool, find: find, shared: make(map[string]*sharedStmt)})
+// outside is told of each statement that goes to the pool.
+func Open(pool *sql.DB, find func(context.Context) Handler, outside func(ctx context.Context, query string)) *sql.DB {
+	db := sql.OpenDB(&connector{pool: pool, find: find, outside: outside, shared: make(map[string]*sharedStmt)})
 	db.SetMaxIdleConns(mostIdle)
 	return db
+}
+
+// levelLent marks the call of Lend, since a driver gets nothing else of it.
+const levelLent sql.IsolationLevel = -1
+
+// Lend returns the transaction of the handler of ctx as one of the handle db. So a repository's rollback can't undo its writes unseen.
+// ctx must not end. Roll the result back once the handler has returned.
+func Lend(ctx context.Context, db *sql.DB) (*sql.Tx, error) {
+	return db.BeginTx(ctx, &sql.TxOptions{Isolation: levelLent})
 }
 
 // PoolOf returns the pool behind a result of [Open], and any other handle as it is.
@@ -34,8 +45,9 @@ func PoolOf(db *sql.DB) *sql.DB {
 
 // connector is the driver too.
 type connector struct {
-	pool *sql.DB
-	find func(context.Context) Handler
+	pool    *sql.DB
+	find    func(context.Context) Handler
+	outside func(ctx context.Context, query string)
 
 	mu     sync.Mutex
 	shared map[string]*sharedStmt // by query

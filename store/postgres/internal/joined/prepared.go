@@ -79,7 +79,7 @@ func (s *stmt) route(ctx context.Context) (_ *sql.Stmt, err error) {
 	if err := c.route(ctx); err != nil || c.handler != nil || c.pinned != nil {
 		return nil, err
 	}
-	if s.shared == nil {
+	if c.outside(ctx, s.query); s.shared == nil {
 		if s.shared, err = c.share(ctx, s.query); err != nil {
 			return nil, err
 		}

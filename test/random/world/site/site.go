@@ -58,6 +58,8 @@ type Link interface {
 	// Database returns an oncebox.Database of the site's type of transaction: *memory.Tx or pgx.Tx.
 	Database() any
 	Broker() broker.Broker
+	// Loop reads a topic in order with the broker's plain client, and acks each message after nil. It ends with ctx, or at the first error.
+	Loop(ctx context.Context, group, topic string, handle func(Message) error)
 
 	// Kill cuts the link for good, as kill -9 does. Open transactions roll back, unacked messages come again, and
 	// nothing that the process tries afterwards reaches a server.

@@ -140,6 +140,27 @@ func (l *link) Broker() broker.Broker   { return l.broker }
 func (l *link) Kill()                   { l.client.kill() }
 func (l *link) Killed() <-chan struct{} { return l.client.killed }
 
+func (l *link) Loop(ctx context.Context, group, topic string, handle func(site.Message) error) {
+	member, err := l.client.log.Join(group, topic, horizon.Position{}, true)
+	if err != nil {
+		return
+	}
+	ctx, interrupt := context.WithCancel(ctx)
+	defer interrupt()
+	turn := member.AwaitTurn(ctx, interrupt)
+	if turn == nil {
+		return
+	}
+	defer turn.Leave()
+	for {
+		next := turn.Fetch(ctx, 1)
+		if len(next) == 0 || handle(site.Message(next[0].Message)) != nil {
+			return
+		}
+		turn.Ack(next[0])
+	}
+}
+
 func (l *link) KillAt(n int, before bool) {
 	l.client.mu.Lock()
 	defer l.client.mu.Unlock()

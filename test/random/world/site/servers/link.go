@@ -8,9 +8,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	natsgo "github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/broker"
@@ -51,6 +53,34 @@ func (l *link) Database() any { return oncebox.Pool(l.pool, postgres.Config{}) }
 // Broker sets Create only so that the relay looks up each topic before it publishes; see [creating].
 func (l *link) Broker() broker.Broker {
 	return nats.Broker{URL: "nats://in-process", Create: true, Options: []natsgo.Option{natsgo.InProcessServer(l)}}
+}
+
+func (l *link) Loop(ctx context.Context, group, topic string, handle func(site.Message) error) {
+	conn, err := natsgo.Connect("", natsgo.InProcessServer(l), natsgo.NoReconnect())
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	js := must(jetstream.New(conn))
+	stream, err := js.StreamNameBySubject(ctx, topic)
+	if err != nil {
+		return
+	}
+	durable, err := js.CreateOrUpdateConsumer(ctx, stream, jetstream.ConsumerConfig{Durable: group, MaxAckPending: 1, AckWait: 2 * time.Second})
+	if err != nil {
+		return
+	}
+	messages, err := durable.Messages(jetstream.PullMaxMessages(1))
+	if err != nil {
+		return
+	}
+	defer messages.Stop()
+	for {
+		next, err := messages.Next(jetstream.NextContext(ctx))
+		if err != nil || handle(messageOf(next.Headers(), next.Data(), must(next.Metadata()).Timestamp)) != nil || next.Ack() != nil {
+			return
+		}
+	}
 }
 
 // InProcessConn is how the client of NATS dials.

@@ -109,18 +109,22 @@ func (s *streams) Stored(topic string) []site.Message {
 	count := s.stream(topic).CachedInfo().State.LastSeq
 	for uint64(len(s.stored[topic])) < count {
 		next := must(s.copies.NextMsg(time.Second))
-		header := nats.Header(headers.DecodeNATS(next.Header))
-		message := site.Message{ID: header.Get(idHeader), Metadata: map[string]string{}, Payload: next.Data}
-		message.At = must(time.Parse(time.RFC3339Nano, next.Header.Get(nats.JSTimeStamp)))
-		for name := range header {
-			if name != idHeader && name != headers.NATSRow && name != headers.NATSEncoded && !headers.IsNATSServers(name) {
-				message.Metadata[name] = header.Get(name)
-			}
-		}
+		message := messageOf(next.Header, next.Data, must(time.Parse(time.RFC3339Nano, next.Header.Get(nats.JSTimeStamp))))
 		source := strings.TrimPrefix(next.Subject, copyPrefix)
 		s.stored[source] = append(s.stored[source], message)
 	}
 	return slices.Clone(s.stored[topic])
+}
+
+func messageOf(encoded nats.Header, payload []byte, at time.Time) site.Message {
+	header := nats.Header(headers.DecodeNATS(encoded))
+	message := site.Message{ID: header.Get(idHeader), Metadata: map[string]string{}, Payload: payload, At: at}
+	for name := range header {
+		if name != idHeader && name != headers.NATSRow && name != headers.NATSEncoded && !headers.IsNATSServers(name) {
+			message.Metadata[name] = header.Get(name)
+		}
+	}
+	return message
 }
 
 func (s *streams) IsRead(group, topic string) bool {

@@ -1,0 +1,66 @@
+package joined
+
+import (
+	"bytes"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"runtime"
+	"time"
+)
+
+// Savepoints of one transaction share its locks and settings, so they would not protect one goroutine from another. While one has a
+// transaction open, the others wait, unless they use that transaction. Its own statements can't wait, and need not.
+
+// mostWait is for a statement whose context never ends.
+const mostWait = time.Minute
+
+var errWaited = errors.New("a statement has waited for the transaction of another goroutine of its handler; " +
+	"run it in that transaction, or don't wait for it there")
+
+// goroutine returns the number of the calling one. Go has no other way to tell; its stack begins with "goroutine 7 [running]".
+func goroutine() string {
+	var stack [32]byte
+	number, _, _ := bytes.Cut(stack[:runtime.Stack(stack[:], false)], []byte(" ["))
+	return string(number)
+}
+
+// inTurn is [use] for a statement of the transaction own, or of none.
+func inTurn(ctx context.Context, of Handler, own *savepoint, statements func(*sql.Tx, *Savepoints) error) error {
+	of.Savepoints().running.Add(1)
+	defer of.Savepoints().running.Add(-1)
+	for {
+		var free chan struct{}
+		err := use(ctx, of, func(tx *sql.Tx, all *Savepoints) error {
+			if own != nil || all.isFree() || all.owner == goroutine() {
+				return statements(tx, all)
+			}
+			if all.freed == nil {
+				all.freed = make(chan struct{})
+			}
+			free = all.freed
+			return nil
+		})
+		if free == nil {
+			return err
+		}
+		select {
+		case <-free:
+		case <-ctx.Done():
+			return fmt.Errorf("%w: %w", errWaited, ctx.Err())
+		case <-time.After(mostWait):
+			return refuse(ctx, of, errWaited)
+		}
+	}
+}
+
+// isFree is true after a refusal too, since nothing will commit then.
+func (s *Savepoints) isFree() bool { return len(s.stack) == 0 || s.refused != nil }
+
+func (s *Savepoints) wake() {
+	if s.freed != nil && s.isFree() {
+		close(s.freed)
+		s.freed = nil
+	}
+}
