@@ -110,6 +110,9 @@ func (p program) isPool(of syntax.Value, by client) bool {
 		if !is {
 			return !declared(one.Expr)
 		}
+		if syntax.Method(call) == "Joined" && len(call.Args) == 0 && p.joins {
+			return by.module != "database/sql"
+		}
 		from, name := p.Outside(call.Fun)
 		return from != by.module || !slices.Contains(by.opens, name) || by.either && p.seen[p.Around(call)] > 0 // opened on the transaction
 	})

@@ -79,7 +79,7 @@ import (
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
-func run(ctx context.Context, db *sql.DB, st *postgres.SQLStore) {
+func run(ctx context.Context, pool *sql.DB, st *postgres.SQLStore) {
 	%s
 	billing, _ := consumer.New(st, consumer.Config{})
 	_ = billing.Deliver(ctx, consumer.Delivery{}, func(ctx context.Context) error {
@@ -88,7 +88,7 @@ func run(ctx context.Context, db *sql.DB, st *postgres.SQLStore) {
 		return nil
 	})
 }`
-	for wiring, want := range map[string][]string{"": {"main.go:15", "main.go:16"}, "db = st.Joined()": {"main.go:16"}} {
+	for wiring, want := range map[string][]string{"db := pool": {"main.go:15", "main.go:16"}, "db := st.Joined()": {"main.go:16"}} {
 		dir := t.TempDir()
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), fmt.Appendf(nil, program, wiring), 0o600))
 		findings, err := source.Scan(dir)
