@@ -48,7 +48,8 @@ type Delivery struct {
 // Deliver retries by itself, with the delays of [Config].NackDelay: up to MaxAttempts after an error or a panic of handle, and
 // without limit in an outage. So it returns an error only
 //
-//   - when ctx has ended; a running handler gets [Config].ShutdownGrace first,
+//   - when ctx has ended. If it is canceled, a running handler gets [Config].ShutdownGrace first. Its deadline is that of
+//     the message, so it ends the handler at once, and uses up an attempt,
 //   - if Topic is empty, or the consumer's Key is [NoMessages],
 //   - in observe mode, which returns the error of handle, or of its COMMIT, as if oncebox were absent.
 //
@@ -70,9 +71,6 @@ func (c *core) deliver(ctx context.Context, d Delivery, handle func(context.Cont
 	c.shared.CheckSetup()
 	c.loops.note(d.Topic)
 	original := d.message()
-	ending, end := context.WithCancel(context.WithoutCancel(ctx)) // a message's own deadline would give its handler no grace
-	defer end()
-	defer context.AfterFunc(ctx, end)()
 	var own error
 	handler := recoverer(func(msg *message.Message) ([]*message.Message, error) { return nil, handle(msg.Context()) })
 	protected := recoverer(wrap(nil, dispatch{}, func(msg *message.Message) ([]*message.Message, error) {
@@ -81,7 +79,7 @@ func (c *core) deliver(ctx context.Context, d Delivery, handle func(context.Cont
 	}))
 	for ctx.Err() == nil {
 		msg := original.Copy()
-		msg.SetContext(ending)
+		msg.SetContext(ctx)
 		delay, said := WithNackDelay(msg), arrive(msg)
 		said.topic, said.Stamp, said.Doubt = d.Topic, d.Sent, &c.loops.doubt
 		_, err := protected(msg)

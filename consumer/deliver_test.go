@@ -113,20 +113,6 @@ func TestDeliver_FailsOnlyWhenItsContextEndsOrItIsUsedWrongly(t *testing.T) {
 	})
 }
 
-func TestDeliver_GivesAHandlerItsGraceAfterADeadlineToo(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		b, runs := setup(t, func(c *consumer.Config) { c.ShutdownGrace = 5 * time.Second }), 0
-		loop, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		require.NoError(t, b.Deliver(loop, delivery("1", ""), func(ctx context.Context) error {
-			time.Sleep(2 * time.Second)
-			return putting("1", &runs, ctx.Err())(ctx)
-		}))
-		b.effects("1")
-	})
-}
-
 func TestDeliver_InObserveModeReturnsTheHandlersError(t *testing.T) {
 	t.Parallel()
 	b, runs := setup(t, func(c *consumer.Config) { c.Mode = dedup.Observe }), 0

@@ -187,7 +187,7 @@ type ConsumerState struct {
 	// Forgotten is the result of [Sweeping].Forgotten.
 	Forgotten time.Time
 	// Processing counts records of the leased path that are owned, Stuck those whose owner has been
-	// silent for a minute beyond its lease or whose outcome is still unknown after 10 attempts, Unresolved those
+	// silent for a minute beyond its lease or whose outcome is still unknown after 11 attempts, Unresolved those
 	// that FAILED as indeterminate. Counting them stops at [MaxCount] of all consumers together.
 	Processing, Stuck, Unresolved int64
 	// Letters counts its dead letters, and LetterAt is when the latest came; zero for none.

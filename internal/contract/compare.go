@@ -82,7 +82,8 @@ func (c *Contract) Compare(now Start) (v Verdict) {
 func (s Start) harmOfRestore() string {
 	const harm = "events other IDs, which a receiver that goes by message ID or StableID takes for new ones"
 	if s.Restoring {
-		return "The restore that is under way replays those from between its backup and this change, and gives their " + harm
+		return "The restore that is under way replays those from between its backup and this change, and gives their " + harm +
+			". Those from just before the backup may take effect twice"
 	}
 	return "Take a backup once it runs, since a restore to before it gives " + harm
 }

@@ -203,7 +203,7 @@ func overviews() []fact {
 		}},
 		{"a record is counted whose outcome stays unknown while a client keeps retrying", withRecords | withWatched, func(t *testing.T, b bench) {
 			lease := b.own(recordOf(t, "1"))
-			for range 9 {
+			for range 10 {
 				require.NoError(t, b.Records.ReleaseRecord(t.Context(), lease, store.Release{Counted: true}))
 				require.Zero(t, b.seen(billing).Stuck)
 				lease = b.reclaim(recordOf(t, "1"))

@@ -249,7 +249,7 @@ func (r *Record) AsUnresolved(calls Calls, now time.Time) store.Unresolved {
 	return store.Unresolved{HeldRecord: *r.Held(now), ClaimID: r.ID, Key: r.Key, Calls: calls.Listed(r)}
 }
 
-// stuckAfter is a number of attempts. Calls have no limit on those, and a client that keeps retrying renews the lease each time.
+// stuckAfter is the default limit of attempts, which parks a message. Calls have none, and a client that keeps retrying renews the lease each time.
 const stuckAfter = 10
 
 // CountIn adds the record to the counts of its consumer.
@@ -261,7 +261,7 @@ func (r *Record) CountIn(state *store.ConsumerState, now time.Time) {
 		if !r.Ended {
 			state.Processing++
 		}
-		if !r.LockedUntil.After(now.Add(-time.Minute)) || r.Ended && r.Attempts >= stuckAfter {
+		if !r.LockedUntil.After(now.Add(-time.Minute)) || r.Ended && r.Attempts > stuckAfter {
 			state.Stuck++
 		}
 	}

@@ -17,10 +17,16 @@ type knownFailure struct {
 	story string
 }
 
-var knownFailures []knownFailure
+var knownFailures = []knownFailure{{
+	what:  "a restore to before a change of keys replays, under the new keys, what was handled just before the backup",
+	texts: []string{"a line of billing is booked twice", "a line of billing-2 is booked twice", "a line of mailer is booked twice"},
+	needs: "rekey backup restore",
+	story: "sleep 40m; rebuild billing; backup depot; rekey billing; restore payments",
+}}
 
 // mendedStories have each shown a fault once. A test plays them in memory and on real servers.
 var mendedStories = []string{
+	"open mall paying reconciler; send o6 declined split; restore payments",
 	"open mall reconciler; upset bank breaks second; buy b3 split eager",
 	"open mall paying reconciler loops; send o1 flaky; restore payments",
 	"open mall forever; checkout c1; pause stock; restore shop; sleep 960h",

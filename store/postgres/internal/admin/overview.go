@@ -94,7 +94,7 @@ LEFT JOIN (
 ) AS seen ON seen.consumer = consumer.id
 LEFT JOIN (
   SELECT counted.consumer, count(*) FILTER (WHERE NOT counted.ended) AS processing,
-         count(*) FILTER (WHERE counted.locked_until <= (SELECT oncebox.clock() - interval '1 minute') OR counted.ended AND counted.attempts >= 10) AS stuck
+         count(*) FILTER (WHERE counted.locked_until <= (SELECT oncebox.clock() - interval '1 minute') OR counted.ended AND counted.attempts > 10) AS stuck
   FROM (
     SELECT consumer, ended, locked_until, attempts
     FROM oncebox.idempotency_store
