@@ -204,7 +204,12 @@ func addMiddleware(s *service) error {
 // addLoop has the router stand for a client's own loop, which gives each run of handle the message as it came.
 func (s *service) addLoop(deliver func(context.Context, consumer.Delivery, func(context.Context) error) error, handle message.NoPublishHandlerFunc) {
 	s.router.AddConsumerHandler("billing", topic, s.subscriber("billing"), func(msg *message.Message) error {
-		return deliver(msg.Context(), consumer.Delivery{Topic: topic, ID: msg.UUID, Payload: msg.Payload, Metadata: msg.Metadata}, func(ctx context.Context) error {
+		delivery := consumer.Delivery{Topic: topic, ID: msg.UUID, Payload: msg.Payload, Metadata: msg.Metadata}
+		const sent = `SELECT max(created_at)::timestamptz FROM watermill_orders WHERE uuid = $1` // a client would have it with the message
+		if err := s.bed.pool.QueryRow(context.WithoutCancel(msg.Context()), sent, msg.UUID).Scan(&delivery.Sent); err != nil {
+			return err
+		}
+		return deliver(msg.Context(), delivery, func(ctx context.Context) error {
 			own := msg.Copy()
 			own.SetContext(ctx)
 			return handle(own)
