@@ -21,7 +21,7 @@ import (
 
 const (
 	// mostGlanced limits the cost for a consumer, in goroutines. A glance counts as at least leastGlanced, so there are up to 200.
-	mostGlanced, leastGlanced = 100_000, 500
+	mostGlanced, leastGlanced = 1_000_000, 5000
 
 	glanceLabel = "oncebox_watched"
 )

@@ -76,8 +76,12 @@ const writtenOnlyElsewhere = writtenMeanwhile + `
 // watchEvery is how many of a consumer's first units are watched, and the distance between later ones.
 const watchEvery = 100
 
+// enoughMisses is the number of runs without writtenBeside that clear a handler. One is not enough: other code may take
+// the connection before the question is asked.
+const enoughMisses = 5
+
 // mostWatched is the number of units after which a handler that has shown nothing is cleared.
-const mostWatched = 1000
+const mostWatched = 5000
 
 // watch returns the context for a handler.
 func (w *strayWrites) watch(ctx context.Context, seen *signs) context.Context {
@@ -144,8 +148,10 @@ func (w *strayWrites) count(used bool, seen *signs) {
 		w.besides = "the handler has run Exec or CopyFrom on a pool, with another context than its own"
 	case w.beside:
 		if w.use.Mixed.Add(1) >= enoughRuns {
-			w.besides = fmt.Sprintf("the handler uses a pool, and in %d runs in a row another connection has written meanwhile", enoughRuns)
+			w.besides = fmt.Sprintf("the handler uses a pool, and in %d runs another connection has written meanwhile", enoughRuns)
 		}
+	case w.use.Borrowed.Load() && w.use.Unmixed.Add(1) < enoughMisses:
+		w.use.Suspect.Store(0)
 	case !w.overtaken, w.use.Glanced.Load() >= mostGlanced, w.use.Units.Load() >= mostWatched:
 		w.use.Cleared.Store(true)
 	default:

@@ -56,7 +56,7 @@ func checkStrayWrites[Tx any](s *shop[Tx], inTx func(context.Context, Tx) error,
 	derived := func(ctx context.Context, statement func(context.Context) error) error {
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
-		return statement(ctx)
+		return errors.Join(statement(ctx), statement(ctx), statement(ctx)) // a glance may miss what takes little of a run
 	}
 	requests := make(chan chan error)
 	defer close(requests)
@@ -99,8 +99,10 @@ func checkStrayWrites[Tx any](s *shop[Tx], inTx func(context.Context, Tx) error,
 		protected := protector.Middleware(handler)
 		warned := func() int { return strings.Count(s.log.String(), `outside of its claim" consumer=`+name+" ") }
 		isWrong, runs := strings.HasPrefix(name, "wrong"), 21
-		if strings.Contains(name, "suspect") || strings.Contains(name, "busy") {
-			runs = 1000 // these show only at a glance
+		if strings.Contains(name, "suspect") { // these show only at a glance
+			runs = 5000
+		} else if strings.Contains(name, "busy") {
+			runs = 200
 		}
 		for i := 0; i < 21 || i < runs && warned() == 0; i++ {
 			msg, err := s.Encode(OrderPlaced{fmt.Sprint("o", i), 1})

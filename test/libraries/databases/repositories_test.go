@@ -114,7 +114,7 @@ func TestJoined_ARepositoryThatTakesNoContextIsNoticed(t *testing.T) {
 				billing, err := consumer.New(j.st, consumer.Config{Name: "billing", Key: consumer.MessageUUID(), Logger: j.logger()})
 				require.NoError(t, err)
 				for run := 0; !strings.Contains(j.log.String(), "outside of its claim"); run++ {
-					require.Less(t, run, 1000)
+					require.Less(t, run, 5000)
 					id := fmt.Sprint("o", run)
 					require.NoError(t, billing.Deliver(t.Context(), consumer.Delivery{Topic: "orders", ID: id}, func(ctx context.Context) error {
 						return errors.Join(bill(ctx, order{id, 1}), bill(context.Background(), order{id + " again", 1}))

@@ -295,8 +295,8 @@ type TxUse struct {
 	// one did not.
 	Suspect atomic.Int64
 	Cleared atomic.Bool
-	// Mixed counts those that seem to have written elsewhere as well.
-	Mixed atomic.Int64
+	// Mixed counts those that seem to have written elsewhere as well, and Unmixed the others, once it is known to use a pool.
+	Mixed, Unmixed atomic.Int64
 	// Glanced counts the goroutines whose stacks were read for it. Wrote and Borrowed are what those have shown of a pool.
 	// Took is the length of the last such run.
 	Glanced, Took   atomic.Int64
