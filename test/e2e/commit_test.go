@@ -29,6 +29,8 @@ func TestOnce_ConnectionCutAtCommit(t *testing.T) {
 			bed := setup(t)
 			var proxy *pgproxy.Proxy
 			pool := bed.pool(4, func(config *pgxpool.Config) {
+				// On a busy server a question goes with COMMIT, which would then be prepared, and pass the proxy unseen.
+				config.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec
 				var err error
 				proxy, err = pgproxy.Start(config)
 				require.NoError(t, err)

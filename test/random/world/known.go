@@ -22,6 +22,11 @@ var knownFailures = []knownFailure{{
 	texts: []string{"a line of billing is booked twice", "a line of billing-2 is booked twice", "a line of mailer is booked twice"},
 	needs: "rekey backup restore",
 	story: "sleep 40m; rebuild billing; backup depot; rekey billing; restore payments",
+}, {
+	what:  "a deferred event whose saga was swept meanwhile becomes a letter that is forecast to run, and its redrive fails again",
+	texts: []string{"advice does not end deferred_long"},
+	needs: "layaway|transfer pay 240h|960h",
+	story: "away depot; checkout c1 layaway no-stock; pay c1; wait 20m; send o2; back all; pay c1; sleep 960h",
 }}
 
 // mendedStories have each shown a fault once. A test plays them in memory and on real servers.
