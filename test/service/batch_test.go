@@ -219,6 +219,7 @@ func TestService_DefersTogetherWhatIsBehindAHeldKey(t *testing.T) {
 	}
 	insertAll(s.bed, sent)
 	s.await("billing busy", 1)
+	s.await("billing claimed", len(free)) // the last of them may share a batch with the message that finds no room
 	require.Equal(t, free, s.book())
 	require.LessOrEqual(t, len(s.column(`SELECT id::text FROM `+deferred)), limit)
 	require.Less(t, s.transactionsOf(deferred), each/4)
