@@ -132,9 +132,10 @@ bench/sweep: ## Measure clean-up while writers claim, beside a plain DELETE (ARG
 	@$(ENV) -postgres -durable -- go run ./test/measure/sweep $(ARGS)
 
 .PHONY: bench/growth
-bench/growth: ## Count the rows that each statement on Postgres reads of 100,000, and the statements of an idle service
+bench/growth: ## Count the rows that each statement on Postgres reads of 100,000, how often it is planned, and the statements of an idle service
 	@go test -c -o .bin/growth ./test/measure/growth
 	@$(ENV) -postgres -- sh -c 'cd test/measure/growth && ../../../.bin/growth -report'
+	@$(ENV) -postgres -newest -- .bin/growth -test.run KeepTheirPlans
 
 .PHONY: bench/reconcile
 bench/reconcile: ## Measure oncebox reconcile with a million rows and calls, in each format (ARGS='-only camt')

@@ -24,6 +24,9 @@
 // message number. As a result, a late commit is never skipped, unrelated transactions cause no delay,
 // and a message follows every message of its key that its transaction could see.
 //
+// The relay works in rounds. Each saves the cursors of the windows that were finished since the last, and reads the next windows of all
+// idle buckets together. Under a steady stream, rounds are 20 ms apart.
+//
 // A commit wakes the relays of its own process, and those of others if the store is a [store.Listening]. Relays also
 // poll, so a wake-up that is lost delays a message by at most [RelayConfig].PollMax.
 //

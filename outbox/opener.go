@@ -47,7 +47,7 @@ func (s *session) openWindows(ctx context.Context) error {
 		}
 		unwatch()
 		news, unwatch = nil, func() {}
-		if soon := minPoll - time.Since(looked); soon > 0 { // frequent commits share a window
+		if soon := s.stream.between() - time.Since(looked); soon > 0 { // frequent commits share a window
 			next = time.Now().Add(soon)
 			timer.Reset(soon)
 			continue
@@ -83,15 +83,18 @@ const watchedPolls, longestWatch = 60, time.Minute
 // mayWatch reports whether the store can watch for all idle buckets. One that becomes idle later asks for a poll.
 func (s *session) mayWatch() bool { return s.roles.Idling != nil && s.last.Cur != "" }
 
-// open opens the next window of each idle bucket and hands it to the worker. It reports whether any has
+// open is a round. It opens the next window of each idle bucket and hands it to the worker. It reports whether any has
 // messages. It does not block lease renewal.
 func (s *session) open(ctx context.Context) (found bool, err error) {
-	cursors := s.takeIdle()
-	if s.last = (store.Opening{}); len(cursors) == 0 {
-		return false, nil
-	}
+	taken := s.takeIdle()
 	windows := make(map[int]window)
-	defer func() { s.handOut(cursors, windows) }()
+	cursors, err := s.saveRound(ctx, taken)
+	defer func() { s.handOut(taken, cursors, windows) }()
+	if s.last = (store.Opening{}); len(cursors) == 0 {
+		return false, err
+	}
+	messages := 0
+	defer func() { s.stream.add(messages, time.Now()) }()
 	opening, err := s.poll(ctx, cursors)
 	if err != nil {
 		return false, err
@@ -131,6 +134,7 @@ func (s *session) open(ctx context.Context) (found bool, err error) {
 	}
 	for i, cursor := range opened {
 		next := window{cursor, &pages[i]}
+		messages += len(next.page.Messages)
 		if count := len(next.page.Messages); count == limit.Messages && count < s.config.PageMessages {
 			next.page = nil
 		}
@@ -171,12 +175,14 @@ func (s *session) takeIdle() (cursors []store.Cursor) {
 	return cursors
 }
 
-// handOut gives windows to their workers, and makes the other buckets idle at their cursors.
-func (s *session) handOut(cursors []store.Cursor, windows map[int]window) {
+// handOut gives windows to their workers, and makes the other buckets idle at their cursors. Those that were only taken stay as they are.
+func (s *session) handOut(taken, cursors []store.Cursor, windows map[int]window) {
 	s.turn.Lock()
 	defer s.turn.Unlock()
-	for _, cursor := range cursors {
+	for _, cursor := range taken {
 		delete(s.opening, cursor.Bucket)
+	}
+	for _, cursor := range cursors {
 		if next, has := windows[cursor.Bucket]; has {
 			delete(s.idle, cursor.Bucket)
 			s.buckets[cursor.Bucket].windows <- next // it has room: the worker is idle

@@ -131,6 +131,9 @@ func (w *worker) divert(messages []store.Outgoing) (d diverted) {
 // publishParked retries due parked messages, in order within each key, until none is due or parkedRounds is reached.
 func (w *worker) publishParked(ctx context.Context) error {
 	for round := 0; w.parked.due() && round < parkedRounds; round++ {
+		if err := w.saveNow(ctx); err != nil {
+			return err
+		}
 		w.parked.works = w.session.topics.works()
 		began, resting := time.Now(), w.session.topics.resting()
 		w.parked.looked = began

@@ -17,7 +17,7 @@ import (
 
 // Times of a session.
 const (
-	// minPoll is the polling interval while there are messages.
+	// minPoll is the polling interval while there are few messages.
 	minPoll = 5 * time.Millisecond
 	// endTimeout bounds what is written at the end of a session.
 	endTimeout = 5 * time.Second
@@ -38,23 +38,25 @@ var (
 type session struct {
 	*Relay
 	*broker
-	store   bounded // shadows the relay's
-	began   time.Time
-	id      store.RelayID
-	rung    <-chan struct{}
-	call    *curfew // nil unless it runs in the call of a function
-	workers sync.WaitGroup
-	failed  chan error    // the first error of a worker
-	asked   chan struct{} // a worker has become idle, or the relay has begun to listen
-	woken   chan struct{} // another process has committed messages, or delayed ones were moved
-	due     chan struct{} // delayed messages are due
-	untidy  atomic.Bool   // a poll asks for tidying
+	store     bounded // shadows the relay's
+	began     time.Time
+	id        store.RelayID
+	rung      <-chan struct{}
+	call      *curfew // nil unless it runs in the call of a function
+	hasRounds bool    // a visit has none
+	workers   sync.WaitGroup
+	failed    chan error    // the first error of a worker
+	asked     chan struct{} // a worker has become idle, or the relay has begun to listen
+	woken     chan struct{} // another process has committed messages, or delayed ones were moved
+	due       chan struct{} // delayed messages are due
+	untidy    atomic.Bool   // a poll asks for tidying
 
 	// Only the opener uses these.
-	dueAt time.Time     // when the next delayed message is due
-	last  store.Opening // of the last poll; zero if no bucket was idle
-	high  int64         // of the last poll
-	polls int           // since one asked for tidying
+	dueAt  time.Time     // when the next delayed message is due
+	last   store.Opening // of the last poll; zero if no bucket was idle
+	high   int64         // of the last poll
+	polls  int           // since one asked for tidying
+	stream stream
 
 	// turn guards the rest. renew holds it while saving idle cursors, so that none is saved after its bucket
 	// has advanced. Buckets in opening belong to the opener, which signals opened when it is done with them.
@@ -70,7 +72,7 @@ type session struct {
 // runSession holds leases and publishes until ctx ends or something fails.
 func (r *Relay) runSession(ctx context.Context, id store.RelayID, rung <-chan struct{}, to *broker, by *curfew) (err error) {
 	s := &session{
-		Relay: r, broker: to, began: time.Now(), id: id, store: bounded{Outbox: r.store, holdups: r.holdups, limit: r.config.LeaseFor}, rung: rung,
+		Relay: r, broker: to, began: time.Now(), id: id, store: bounded{Outbox: r.store, holdups: r.holdups, limit: r.config.LeaseFor}, rung: rung, hasRounds: true,
 		failed: make(chan error, 1), asked: make(chan struct{}, 1), due: make(chan struct{}, 1), woken: make(chan struct{}, 1),
 		buckets: make(map[int]*worker), idle: make(map[int]store.Cursor), opening: make(map[int]bool),
 	}

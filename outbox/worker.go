@@ -25,9 +25,11 @@ type worker struct {
 
 	cursor store.Cursor // while it is not idle
 	round  int64        // see Page.Round
-	left   int          // remaining messages that the former owner may have published; 0 if unknown
-	parked holdup
-	unsure bool // something is parked that may have been published
+	// unsaved means that its cursor waits for the next round. While it is idle, session.turn guards that.
+	unsaved bool
+	left    int // remaining messages that the former owner may have published; 0 if unknown
+	parked  holdup
+	unsure  bool // something is parked that may have been published
 	// inherits means that messages wait to be retried which a former owner may have published.
 	inherits bool
 	blame    blame
@@ -299,6 +301,8 @@ func (w *worker) saveAndRead(ctx context.Context, parked []store.Parked) (*store
 			return nil, err
 		}
 		w.tellParked(ctx, parked)
+	} else if w.cursor.Between() && w.session.hasRounds && w.cursor.Ahead >= 0 {
+		w.unsaved = true
 	} else if w.cursor.Between() {
 		return nil, st.Save(ctx, w.cursor)
 	}

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -22,6 +24,8 @@ import (
 const (
 	// writers is how many pages are written at once. The rest of the pool is for handlers.
 	writers = 2
+	// mostShared is the number of messages from which a transaction takes no further page.
+	mostShared = 500
 	// writeTimeout bounds one transaction. A table that stays locked for longer holds up only its own topic.
 	writeTimeout = 5 * time.Second
 )
@@ -31,10 +35,78 @@ type sink struct {
 	*connection
 	turn    chan struct{}
 	inserts sync.Map // topic → statement
+
+	mu      sync.Mutex // guards waiting
+	waiting []*waitingPage
+}
+
+// waitingPage may be written by the goroutine of another page.
+type waitingPage struct {
+	messages []store.Outgoing
+	ctx      context.Context //nolint:containedctx // its end must stop the write
+	written  chan bool
+}
+
+// writeTogether lets the pages of a relay's round share a transaction. It reports whether this one is written. If not, it goes by itself.
+func (s *sink) writeTogether(ctx context.Context, page outbox.Page) bool {
+	own := &waitingPage{page.Messages, ctx, make(chan bool, 1)}
+	s.mu.Lock()
+	s.waiting = append(s.waiting, own)
+	s.mu.Unlock()
+	runtime.Gosched() // the other pages of the round are about to come
+	select {
+	case written := <-own.written:
+		return written
+	case s.turn <- struct{}{}:
+		s.writeWith(own)
+		<-s.turn
+	case <-ctx.Done():
+		if s.takeWith(own, 0) != nil {
+			return false
+		}
+	}
+	return <-own.written
+}
+
+// takeWith returns own and other pages up to a number of messages, or nil if own is taken already.
+func (s *sink) takeWith(own *waitingPage, most int) []*waitingPage {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.Contains(s.waiting, own) {
+		return nil
+	}
+	taken, count := []*waitingPage{own}, len(own.messages)
+	s.waiting = slices.DeleteFunc(s.waiting, func(one *waitingPage) bool {
+		fits := one != own && count+len(one.messages) <= most
+		if fits {
+			taken, count = append(taken, one), count+len(one.messages)
+		}
+		return fits || one == own
+	})
+	return taken
+}
+
+// writeWith stops as soon as the context of any page ends, since that bucket may have a new owner.
+func (s *sink) writeWith(own *waitingPage) {
+	taken := s.takeWith(own, mostShared)
+	ctx, cancel := context.WithCancel(own.ctx)
+	defer cancel()
+	var messages []store.Outgoing
+	for _, one := range taken {
+		defer context.AfterFunc(one.ctx, cancel)()
+		messages = append(messages, one.messages...)
+	}
+	written := len(taken) > 1 && s.write(ctx, messages...) == nil
+	for _, one := range taken {
+		one.written <- written
+	}
 }
 
 // Publish writes a page in one transaction. If a topic or a message is at fault, it writes them one by one instead.
 func (s *sink) Publish(ctx context.Context, page outbox.Page) []error {
+	if s.writeTogether(ctx, page) {
+		return make([]error, len(page.Messages))
+	}
 	var err error
 	select {
 	case s.turn <- struct{}{}:

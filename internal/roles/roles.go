@@ -6,6 +6,7 @@ import (
 	"context"
 
 	"github.com/oncebox/oncebox/internal/metered"
+	"github.com/oncebox/oncebox/internal/rounds"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -87,6 +88,7 @@ type Store struct {
 	Lagging      Lagging
 	Withholding  Withholding
 	Metered      metered.Store
+	SaveRound    rounds.Save
 
 	// NoTransactions means that the store embeds [store.NoTransactions]. A user's wrapper may hide that.
 	NoTransactions bool
@@ -164,6 +166,7 @@ func Of(st any) *Store {
 	s.Lagging, _ = st.(Lagging)
 	s.Withholding, _ = st.(Withholding)
 	s.Metered, _ = st.(metered.Store)
+	s.SaveRound = rounds.SaveOf(st)
 	s.NoTransactions = s.Inbox != nil && !store.HasTransactions(s.Inbox)
 	return s
 }

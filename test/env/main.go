@@ -1,7 +1,7 @@
 // Command env starts the real servers that tests and demos need, tells a command where they
 // are, runs it, and cleans up:
 //
-//	go run ./test/env [-postgres] [-mongodb] [-mongodb-sharded] [-nats] [-kafka] [-rabbitmq] [-redis] [-dynamodb] [-sqs] [-prometheus] [-pgbouncer] [-chromium] [-durable] -- command arguments…
+//	go run ./test/env [-postgres] [-mongodb] [-mongodb-sharded] [-nats] [-kafka] [-rabbitmq] [-redis] [-dynamodb] [-sqs] [-prometheus] [-pgbouncer] [-chromium] [-durable] [-newest] -- command arguments…
 //
 // Without a choice it starts them all. The command finds their addresses in
 // ONCEBOX_POSTGRES_DSN, ONCEBOX_MONGODB_URL, ONCEBOX_MONGODB_SHARDED_URL, ONCEBOX_NATS_URL, ONCEBOX_KAFKA_BROKERS, ONCEBOX_AMQP_URL with
@@ -44,6 +44,7 @@ func run(args []string) (status int, err error) {
 	var started servers
 	defer started.stop()
 	flags.BoolVar(&started.durable, "durable", false, "as in production: run Postgres with fsync, and MongoDB with three members")
+	flags.BoolVar(&started.newest, "newest", false, "run the download of Postgres "+postgresVersion+", whatever is installed")
 	wanted := make(map[string]*bool)
 	for name := range starters {
 		wanted[name] = flags.Bool(name, false, "start "+name)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -17,6 +18,12 @@ func (s *servers) postgres(ctx context.Context) error {
 	config := embedpg.Config{Durable: s.durable, Fallbacks: []embedpg.Fallback{download, docker}}
 	if s.durable { // as package store/postgres advises for batches of 1000
 		config.Settings = map[string]string{"max_locks_per_transaction": "1024"}
+	}
+	if s.newest {
+		found, err := download.Find(ctx)
+		if err = cmp.Or(err, os.Setenv(embedpg.BinVariable, found.Binaries)); err != nil {
+			return err
+		}
 	}
 	server, err := embedpg.Start(ctx, config)
 	if err != nil {

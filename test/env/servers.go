@@ -53,7 +53,7 @@ const answerTimeout = 10 * time.Second
 
 // servers are what was started, with the variables that tell of it.
 type servers struct {
-	durable bool
+	durable, newest bool
 
 	mu        sync.Mutex // guards the rest
 	variables []string

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -20,8 +21,17 @@ import (
 type bucket struct {
 	config Config
 	epoch  int64
+	number int
+	id     string // transactional
 	key    string // of its record of numbers
-	client *kgo.Client
+	// client is its producer, which connects when it is first used. shared is the client of all buckets.
+	client, shared *kgo.Client
+
+	fence fence
+	// waited means that the producer was not readied at the takeover, and connected that it may have got its ID.
+	waited, connected bool
+	// failed means that it could not be readied for a page.
+	failed atomic.Bool
 
 	resumed     bool // what earlier producers have left is known
 	numbers     numbers
@@ -35,26 +45,31 @@ type bucket struct {
 	committing bool
 }
 
-func newBucket(config Config, from outbox.Takeover) (*bucket, error) {
-	key := fmt.Sprintf("%s/%d", from.Origin, from.Bucket)
+func newBucket(config Config, shared *kgo.Client, from outbox.Takeover) (*bucket, error) {
+	key, id := fmt.Sprintf("%s/%d", from.Origin, from.Bucket), fmt.Sprintf("%s-%s-%d", config.IDPrefix, from.Origin, from.Bucket)
 	client, err := kgo.NewClient(config.producing(
 		kgo.ManualFlushing(), // or the first records are sent alone; a request costs as much as hundreds of records
 		kgo.TransactionTimeout(transactionPages*config.PublishTimeout),
-		kgo.TransactionalID(fmt.Sprintf("%s-%s-%d", config.IDPrefix, from.Origin, from.Bucket)),
+		kgo.TransactionalID(id),
 		kgo.RecordPartitioner(partitioner{config.Partitioner, config.Numbers, from.Bucket}),
 	)...)
 	if err != nil {
 		return nil, fmt.Errorf("open producer: %w", err)
 	}
-	return &bucket{config: config, epoch: from.Epoch, key: key, client: client, numbers: make(numbers)}, nil
+	return &bucket{
+		config: config, epoch: from.Epoch, number: from.Bucket, id: id, key: key, client: client, shared: shared,
+		fence: fence{producer: -1, epoch: -1}, numbers: make(numbers),
+	}, nil
 }
 
 // publish sends the page's messages that are not published yet.
 func (b *bucket) publish(ctx context.Context, page outbox.Page) []error {
-	if b.dirty {
-		if err := b.recover(ctx); err != nil {
+	if b.dirty || !b.resumed {
+		if err := b.connect(ctx); err != nil {
+			b.failed.Store(!b.resumed)
 			return all(page.Messages, err)
 		}
+		b.failed.Store(false)
 	}
 	b.numbers.forget(page.Round, page.Inherited)
 	results := make([]error, len(page.Messages))
@@ -266,7 +281,7 @@ func (b *bucket) over(err error) error {
 	switch {
 	case oneOf(err, ofOwner):
 		return fmt.Errorf("%w: %w", outbox.ErrFenced, err)
-	case !b.resumed:
+	case !b.resumed && !b.waited:
 		return fmt.Errorf("%w: %w", outbox.ErrOutage, err)
 	}
 	if away := ping(context.Background(), b.client); away != nil {

@@ -31,8 +31,8 @@
 //	                                            and does not send those messages again
 //
 // A relay that takes over a bucket first fences the former owner: the broker aborts its open
-// transaction and refuses its later writes. The new owner then reads the numbers of the last committed
-// transaction. A process that resumes after losing its bucket therefore can't publish.
+// transaction and refuses its later writes. Before its first page, the new owner connects the bucket's producer, and reads the
+// numbers of the last committed transaction. A process that resumes after losing its bucket therefore can't publish.
 //
 // If the answer to a commit is lost, the outcome is read from the same topic.
 //

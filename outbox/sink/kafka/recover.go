@@ -1,12 +1,18 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/outbox"
 )
 
@@ -48,11 +54,14 @@ func (b *bucket) recover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := b.checkUnchanged(found, &records[0]); err != nil {
+		return err
+	}
 	return b.learn(found)
 }
 
 // learn applies the bucket's last record of numbers.
-func (b *bucket) learn(found []byte) (err error) {
+func (b *bucket) learn(found *kgo.Record) (err error) {
 	defer func() {
 		if err == nil {
 			b.unsure, b.resumed = nil, true
@@ -61,7 +70,7 @@ func (b *bucket) learn(found []byte) (err error) {
 	if found == nil {
 		return nil
 	}
-	known, epoch, transaction, err := decode(found)
+	known, epoch, transaction, err := decode(found.Value)
 	switch {
 	case err != nil:
 		return b.noNumbers(err)
@@ -78,7 +87,7 @@ func (b *bucket) learn(found []byte) (err error) {
 
 // readBack returns the bucket's last record of numbers before the marker; nil when there is
 // none.
-func (b *bucket) readBack(ctx context.Context, marker *kgo.Record) ([]byte, error) {
+func (b *bucket) readBack(ctx context.Context, marker *kgo.Record) (*kgo.Record, error) {
 	for back := int64(firstLookBack); ; back *= 10 {
 		from := max(0, marker.Offset-back)
 		found, err := b.readFrom(ctx, from, marker)
@@ -91,33 +100,56 @@ func (b *bucket) readBack(ctx context.Context, marker *kgo.Record) ([]byte, erro
 	}
 }
 
-func (b *bucket) readFrom(ctx context.Context, from int64, marker *kgo.Record) (found []byte, err error) {
+// readFrom fetches by itself, since a consuming client would need connections of its own.
+func (b *bucket) readFrom(ctx context.Context, from int64, marker *kgo.Record) (found *kgo.Record, err error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	options := append([]kgo.Opt{kgo.SeedBrokers(b.config.Brokers...), kgo.MetadataMinAge(metadataMinAge)}, b.config.Options...)
-	reader, err := kgo.NewClient(append(options,
-		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{marker.Topic: {marker.Partition: kgo.NewOffset().At(from)}}),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-	)...)
-	if err != nil {
-		return nil, err
-	}
-	defer reader.Close()
 	for {
-		fetched := reader.PollFetches(ctx)
-		if err := fetched.Err0(); err != nil {
+		var records []*kgo.Record
+		if records, from, err = b.fetch(ctx, marker.Partition, from); err != nil && (!kerr.IsRetriable(err) || !deadline.Sleep(ctx, metadataMinAge)) {
 			return nil, err
 		}
-		for _, fault := range fetched.Errors() {
-			return nil, fault.Err
-		}
-		for record := range fetched.RecordsAll() {
+		for _, record := range records {
 			if record.Offset >= marker.Offset {
 				return found, nil
 			}
 			if string(record.Key) == b.key {
-				found = record.Value
+				found = record
 			}
 		}
 	}
+}
+
+// fetch returns committed records of the topic of numbers, and the offset at which to go on.
+func (b *bucket) fetch(ctx context.Context, partition int32, from int64) (_ []*kgo.Record, next int64, _ error) {
+	const committed, waitMillis, mostBytes = 1, 50, 1 << 20
+	admin, name := kadm.NewClient(b.shared), b.config.Numbers
+	known, err := admin.Metadata(ctx, name)
+	if err = cmp.Or(err, known.Topics.Error()); err != nil {
+		return nil, from, err
+	}
+	place, has := known.Topics[name].Partitions[partition]
+	if !has || place.Leader < 0 {
+		return nil, from, kerr.LeaderNotAvailable
+	}
+	request, topic, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
+	part.Partition, part.FetchOffset, part.PartitionMaxBytes = partition, from, mostBytes
+	topic.Topic, topic.TopicID, topic.Partitions = name, known.Topics[name].ID, []kmsg.FetchRequestTopicPartition{part}
+	request.Topics, request.IsolationLevel, request.MinBytes, request.MaxWaitMillis = []kmsg.FetchRequestTopic{topic}, committed, 1, waitMillis
+	answer, err := request.RequestWith(ctx, b.shared.Broker(int(place.Leader)))
+	if err == nil {
+		err = kerr.ErrorForCode(answer.ErrorCode)
+	}
+	if err != nil || len(answer.Topics) == 0 || len(answer.Topics[0].Partitions) == 0 {
+		return nil, from, err
+	}
+	options := kgo.ProcessFetchPartitionOpts{Offset: from, IsolationLevel: kgo.ReadCommitted(), Topic: name, Partition: partition}
+	fetched, next := kgo.ProcessFetchPartition(options, &answer.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
+	if errors.Is(fetched.Err, kerr.OffsetOutOfRange) { // an administrator has deleted the oldest records
+		starts, err := admin.ListStartOffsets(ctx, name)
+		if start := starts[name][partition].Offset; err == nil && start > from {
+			return nil, start, nil
+		}
+	}
+	return fetched.Records, max(from, next), fetched.Err
 }

@@ -30,12 +30,7 @@ type numbersTopic struct {
 
 // prepareNumbers finds the topic of numbers, or makes it when it is missing: the right to make topics is asked for
 // only then.
-func prepareNumbers(ctx context.Context, config Config) error {
-	client, err := kgo.NewClient(config.producing()...)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
+func prepareNumbers(ctx context.Context, config Config, client *kgo.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, config.PublishTimeout)
 	defer cancel()
 	topic := numbersTopic{config, kadm.NewClient(client)}

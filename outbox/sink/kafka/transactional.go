@@ -5,16 +5,21 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/oncebox/oncebox/outbox"
 )
 
 // Transactional is a sink that publishes exactly once, as seen by read_committed consumers. It is safe
-// for concurrent use; each bucket has its own connections.
+// for concurrent use. Each bucket opens connections of its own for its first message.
 type Transactional struct {
 	config Config
+	shared *kgo.Client
 
 	mu      sync.Mutex
 	buckets map[place]*bucket
+	// troubled are those whose last producer could not be readied.
+	troubled map[place]bool
 }
 
 // place is a bucket of an outbox.
@@ -36,38 +41,51 @@ func NewTransactional(ctx context.Context, config Config) (*Transactional, error
 	if err := config.validate(); err != nil {
 		return nil, fmt.Errorf("new transactional Kafka sink: %w", err)
 	}
-	if err := prepareNumbers(ctx, config); err != nil {
+	shared, err := kgo.NewClient(config.producing()...)
+	if err == nil {
+		if err = prepareNumbers(ctx, config, shared); err != nil {
+			shared.Close()
+		}
+	}
+	if err != nil {
 		err = fmt.Errorf("new transactional Kafka sink: topic %s: %w", config.Numbers, err)
 		if oneOf(err, ofRights) { // an administrator may see only the log
 			config.logger().ErrorContext(ctx, "outbox: the relay lacks a right", "error", err)
 		}
 		return nil, err
 	}
-	return &Transactional{config: config, buckets: make(map[place]*bucket)}, nil
+	return &Transactional{config: config, shared: shared, buckets: make(map[place]*bucket), troubled: make(map[place]bool)}, nil
 }
 
-// Resume fences the bucket's former owner, and reads what that one has published last; see
-// [outbox.Resumer].
+// Resume fences the bucket's former owner; see [outbox.Resumer]. What that one has published last is read before the first page.
 func (t *Transactional) Resume(ctx context.Context, from outbox.Takeover) error {
 	at := place{from.Origin, from.Bucket}
 	t.mu.Lock()
 	former := t.buckets[at]
 	delete(t.buckets, at)
+	eager := t.troubled[at] || former != nil && former.failed.Load()
+	t.troubled[at] = eager
 	t.mu.Unlock()
 	if former != nil {
 		former.client.Close()
 	}
-	taken, err := newBucket(t.config, from)
+	taken, err := newBucket(t.config, t.shared, from)
 	if err != nil {
 		return err
 	}
-	if err := taken.recover(ctx); err != nil {
+	if eager { // so that the relay does not blame its messages
+		err = taken.connect(ctx)
+	} else {
+		err = taken.takeOver(ctx)
+		taken.waited = true
+	}
+	if err != nil {
 		taken.client.Close()
 		return err
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.buckets[at] = taken
+	t.buckets[at], t.troubled[at] = taken, false
 	return nil
 }
 
@@ -93,6 +111,7 @@ func (t *Transactional) Publish(ctx context.Context, page outbox.Page) []error {
 func (t *Transactional) Close() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.shared.Close()
 	for at, one := range t.buckets {
 		one.client.Close()
 		delete(t.buckets, at)

@@ -7,4 +7,6 @@
 // Statements are found in the store's source, and tables in its schema. The test names a new statement that the scene
 // does not reach (scene_test.go), and a new table that gets no rows (rows_test.go). Those that may read many rows are
 // listed in growth_test.go. `make bench/growth` prints all figures.
+//
+// plans_test.go checks that the statements of a message and its event are not planned at each call.
 package growth

@@ -359,6 +359,7 @@ func (s scene) outbox(ctx context.Context) {
 		opening := must(s.st.Open(ctx, []string{cursor.Prev}))
 		cursor.Last, cursor.Cur, cursor.High = opening.Starts[cursor.Prev], opening.Cur, opening.High
 		must(s.st.SaveAndRead(ctx, cursor, limit))
+		must(s.st.Read(ctx, []store.Cursor{cursor, cursor}, limit))
 		if cursor.Bucket == 0 {
 			s.parked(ctx, cursor)
 			s.idle(ctx, cursor.Finish())

@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -16,14 +18,14 @@ import (
 type bucketStatements struct {
 	origin, renew, forget, rejoin, take, inherit string
 	leased, save, release, leave, gone, states   string
-	refuses, steady, saveAlike                   string
+	refuses, steady                              string
 }
 
 func newBucketStatements(in func(string) string) bucketStatements {
 	return bucketStatements{
 		origin: in(readOrigin), renew: in(renewRelay), forget: in(forgetRelays), rejoin: in(rejoinBuckets),
-		take: in(takeBuckets), inherit: in(inheritCursors), leased: in(leasedBuckets), save: in(saveCursor), release: in(releaseBucket), leave: in(leaveBuckets), gone: in(forgetRelay),
-		states: in(bucketStates), refuses: in(refusesRelays), steady: in(renewSteady), saveAlike: in(saveAlike),
+		take: in(takeBuckets), inherit: in(inheritCursors), leased: in(leasedBuckets), save: in(saveCursors), release: in(releaseBucket), leave: in(leaveBuckets), gone: in(forgetRelay),
+		states: in(bucketStates), refuses: in(refusesRelays), steady: in(renewSteady),
 	}
 }
 
@@ -152,7 +154,9 @@ func (s *Store) Lease(ctx context.Context, request store.LeaseRequest) (lease st
 		calls = append(calls, db.Call{SQL: s.sql.bucket.rejoin, Args: []any{relay}})
 	}
 	calls = append(calls, db.Call{SQL: s.sql.bucket.take, Args: []any{relay}}, db.Call{SQL: s.sql.bucket.inherit, Args: []any{relay}})
-	calls = append(calls, s.saveIdle(request.Idle)...)
+	if len(request.Idle) > 0 {
+		calls = append(calls, s.save(request.Idle...))
+	}
 	calls = append(calls, db.Call{SQL: s.sql.bucket.leased, Args: []any{relay}, Each: func(scan func(...any) error) error {
 		return scanLeased(scan, request.Relay, &lease, &incarnation)
 	}})
@@ -201,32 +205,76 @@ func scanLeased(scan func(...any) error, relay store.RelayID, lease *store.Lease
 	return nil
 }
 
-// saveCursor writes nothing if the lease is lost or came from another server: a replica promoted behind
+// saveCursors writes nothing for a bucket whose lease is lost or came from another server: a replica promoted behind
 // a pooler continues from its own counters.
 //
 // Invariant: it takes no lock. In a concurrent takeover, the former owner's row has a lower epoch than all of
 // the new owner's, so it is never read. Writes that must not happen at all in that case follow holdBucket.
-const saveCursor = `
+//
+// Its only argument is JSON, whose length the planner does not look at. So one plan serves all calls.
+const saveCursors = `
 INSERT INTO oncebox.outbox_cursor (bucket, epoch, prev, cur, last_id, high_id, mark, ahead, known_at)
-SELECT $1, $3, $4, $5, $6, $7, $8, $9, CASE
-  WHEN $9 >= 0 THEN oncebox.clock()
-  ELSE (SELECT known_at FROM ` + positions + ` WHERE bucket = $1)
+SELECT given.bucket, given.epoch, given.prev, given.cur, given.last, given.high, given.mark, given.ahead, CASE
+  WHEN given.ahead >= 0 THEN oncebox.clock()
+  ELSE (
+    SELECT known_at FROM oncebox.outbox_cursor AS cursor` + db.ByIndex + `
+    WHERE cursor.bucket = given.bucket
+    ORDER BY cursor.epoch DESC, cursor.id DESC LIMIT 1
+  )
 END
-WHERE EXISTS (SELECT FROM oncebox.outbox_bucket WHERE bucket = $1 AND owner = $2 AND epoch = $3)
-  AND pg_snapshot_xmax(coalesce($5::pg_snapshot, $4::pg_snapshot)) <= pg_snapshot_xmax(pg_current_snapshot())
-  AND $10 IN ('',` + thisServer + `)
+FROM json_to_recordset($1::text::json) AS given (
+  bucket smallint, relay uuid, epoch bigint, prev pg_snapshot, cur pg_snapshot, last bigint, high bigint, mark text, ahead int, server text
+)
+JOIN oncebox.outbox_bucket AS held ON held.bucket = given.bucket AND held.owner = given.relay AND held.epoch = given.epoch
+WHERE pg_snapshot_xmax(coalesce(given.cur, given.prev)) <= pg_snapshot_xmax(pg_current_snapshot())
+  AND given.server IN ('',` + thisServer + `)
 RETURNING bucket`
 
-func (s *Store) save(c store.Cursor) db.Call {
-	var current any
-	if c.Cur != "" {
-		current = c.Cur
+// givenCursor is a row of the argument of saveCursors and readPages.
+type givenCursor struct {
+	Bucket int    `json:"bucket"`
+	Relay  string `json:"relay,omitempty"`
+	Epoch  int64  `json:"epoch"`
+	Prev   string `json:"prev"`
+	Cur    string `json:"cur,omitempty"`
+	Last   int64  `json:"last"`
+	High   int64  `json:"high"`
+	Mark   string `json:"mark"`
+	Ahead  int    `json:"ahead"`
+	Server string `json:"server"`
+}
+
+func asArgument(cursors []givenCursor) string {
+	encoded, _ := json.Marshal(cursors) // strings and numbers never fail
+	return string(encoded)
+}
+
+func (s *Store) save(cursors ...store.Cursor) db.Call {
+	given := make([]givenCursor, len(cursors))
+	for i, c := range cursors {
+		given[i] = givenCursor{c.Bucket, hex.EncodeToString(c.Relay[:]), c.Epoch, c.Prev, c.Cur, c.Last, c.High, c.Mark, c.Ahead, c.Incarnation}
 	}
-	return db.Call{
-		SQL:  s.sql.bucket.save,
-		Args: []any{c.Bucket, db.UUIDOf(c.Relay), c.Epoch, c.Prev, current, c.Last, c.High, c.Mark, c.Ahead, c.Incarnation},
-		Each: db.SkipRow,
+	return db.Call{SQL: s.sql.bucket.save, Args: []any{asArgument(given)}, Each: db.SkipRow}
+}
+
+// saveRound is a [rounds.Save].
+func (s *Store) saveRound(ctx context.Context, cursors []store.Cursor) (lost []int, err error) {
+	held, call := make(map[int]bool), s.save(cursors...)
+	call.Each = func(scan func(...any) error) error {
+		var bucket int
+		err := scan(&bucket)
+		held[bucket] = true
+		return err
 	}
+	if err := s.db.Pipeline(ctx, call); err != nil {
+		return nil, db.Unavailable("save cursor", err)
+	}
+	for _, one := range cursors {
+		if !held[one.Bucket] {
+			lost = append(lost, one.Bucket)
+		}
+	}
+	return lost, nil
 }
 
 // fence returns a call that sets held if its statement returns a row.

@@ -63,31 +63,3 @@ func (s *Store) renewSteadily(ctx context.Context, request store.LeaseRequest) (
 	}
 	return lease, lease.Origin != "" && len(lease.Buckets) >= lease.Share, err
 }
-
-// saveAlike is saveCursor for cursors between two windows that differ only in their buckets, $1, and epochs, $3.
-const saveAlike = `
-INSERT INTO oncebox.outbox_cursor (bucket, epoch, prev, last_id, high_id, mark, ahead, known_at)
-SELECT bucket, epoch, $4, $5, $6, $7, $8, oncebox.clock()
-FROM unnest(string_to_array($1, ' ')::smallint[], string_to_array($3, ' ')::bigint[]) AS idle (bucket, epoch)
-JOIN oncebox.outbox_bucket USING (bucket, epoch)
-WHERE owner = $2 AND pg_snapshot_xmax($4::pg_snapshot) <= pg_snapshot_xmax(pg_current_snapshot()) AND $9 IN ('',` + thisServer + `)`
-
-// saveIdle returns the calls that save idle cursors: usually one for all.
-func (s *Store) saveIdle(cursors []store.Cursor) (calls []db.Call) {
-	buckets, epochs := make(map[store.Cursor][]string), make(map[store.Cursor][]string)
-	for _, one := range cursors {
-		if !one.Between() || one.Ahead < 0 {
-			calls = append(calls, s.save(one))
-			continue
-		}
-		like := one
-		like.Bucket, like.Epoch = 0, 0
-		buckets[like], epochs[like] = append(buckets[like], fmt.Sprint(one.Bucket)), append(epochs[like], fmt.Sprint(one.Epoch))
-	}
-	for c := range buckets {
-		calls = append(calls, db.Call{SQL: s.sql.bucket.saveAlike, Args: []any{
-			strings.Join(buckets[c], " "), db.UUIDOf(c.Relay), strings.Join(epochs[c], " "), c.Prev, c.Last, c.High, c.Mark, c.Ahead, c.Incarnation,
-		}})
-	}
-	return calls
-}

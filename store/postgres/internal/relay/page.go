@@ -13,10 +13,10 @@ import (
 )
 
 // slotStatements work on one table of the ring; "outbox_slot" in them stands for its name.
-type slotStatements struct{ page, passed, lock, age, count string }
+type slotStatements struct{ page, pages, passed, lock, age, count string }
 
 func newSlotStatements(in func(string) string) slotStatements {
-	return slotStatements{page: in(ReadPage), passed: in(slotPassed), lock: in(lockSlot), age: in(slotAge), count: in(countSlot)}
+	return slotStatements{page: in(ReadPage), pages: in(readPages), passed: in(slotPassed), lock: in(lockSlot), age: in(slotAge), count: in(countSlot)}
 }
 
 // ReadPage reads the next page of a window in index order. Any other plan would read the whole window
@@ -32,12 +32,35 @@ WHERE bucket = $1 AND id > $2 AND id <= $3
 ORDER BY bucket, id
 LIMIT $6`
 
-// Read returns the next messages of each window; see [store.Outbox]. A page never spans two slots (outbox tables).
+// readPages is ReadPage for each of several windows. A row ends with the place of its window among them.
+const readPages = `
+SELECT page.*, given.place
+FROM ROWS FROM (json_to_recordset($1::text::json) AS (bucket smallint, prev pg_snapshot, cur pg_snapshot, last bigint, high bigint))
+  WITH ORDINALITY AS given (bucket, prev, cur, last, high, place)
+CROSS JOIN LATERAL (
+  SELECT id, message_id, topic, coalesce(ordering_key, ''), headers::text, payload, at, date_part('epoch', oncebox.clock() - at)
+  FROM oncebox.outbox_slot AS message
+  WHERE message.bucket = given.bucket AND id > given.last AND id <= given.high
+    AND pg_visible_in_snapshot(xid, given.cur)
+    AND NOT pg_visible_in_snapshot(xid, given.prev)
+  ORDER BY message.bucket, id
+  LIMIT $2
+) AS page`
+
+// pageSettings also keeps the plan, which has no choice left.
+var pageSettings = db.Call{SQL: db.PageSettings + `, set_config('plan_cache_mode', 'force_generic_plan', true)`, Each: db.SkipRow}
+
+// Read returns the next messages of each window; see [store.Outbox]. A page never spans two slots (outbox tables), and each slot takes one statement.
 func (s *Store) Read(ctx context.Context, cursors []store.Cursor, limit store.Limit) ([]store.Page, error) {
 	pages := make([]store.Page, len(cursors))
-	calls := []db.Call{{SQL: db.PageSettings, Each: db.SkipRow}}
+	bySlot := make(map[int64][]*reading)
 	for i, cursor := range cursors {
-		calls = append(calls, s.page(cursor, limit, &pages[i]))
+		one := newReading(cursor, limit, &pages[i])
+		bySlot[one.slot] = append(bySlot[one.slot], one)
+	}
+	calls := []db.Call{pageSettings}
+	for _, together := range bySlot {
+		calls = append(calls, s.read(together...))
 	}
 	if err := s.db.Pipeline(ctx, calls...); err != nil {
 		return nil, db.Unavailable("read outbox", err)
@@ -49,8 +72,7 @@ func (s *Store) Read(ctx context.Context, cursors []store.Cursor, limit store.Li
 func (s *Store) SaveAndRead(ctx context.Context, cursor store.Cursor, limit store.Limit) (store.Page, error) {
 	var page store.Page
 	held := false
-	err := s.db.Pipeline(ctx,
-		fence(s.save(cursor), &held), db.Call{SQL: db.PageSettings, Each: db.SkipRow}, s.page(cursor, limit, &page))
+	err := s.db.Pipeline(ctx, fence(s.save(cursor), &held), pageSettings, s.read(newReading(cursor, limit, &page)))
 	if err != nil {
 		return store.Page{}, db.Unavailable("read outbox", err)
 	}
@@ -60,33 +82,62 @@ func (s *Store) SaveAndRead(ctx context.Context, cursor store.Cursor, limit stor
 	return page, nil
 }
 
-// page reads from the slot in which the cursor is.
-func (s *Store) page(c store.Cursor, limit store.Limit, into *store.Page) db.Call {
+// reading is a page that is being read, from the slot in which its cursor is.
+type reading struct {
+	givenCursor
+	slot  int64
+	limit store.Limit
+	into  *store.Page
+	bytes int
+}
+
+func newReading(c store.Cursor, limit store.Limit, into *store.Page) *reading {
 	block := (c.Last + 1) / slotIDs
-	end := min(c.High, (block+1)*slotIDs-1)
-	into.Through = end
-	bytes := 0
-	row := s.newOutgoingRow()
-	return db.Call{
-		SQL:  s.sql.slot[block%slots].page,
-		Args: []any{c.Bucket, c.Last, end, c.Cur, c.Prev, limit.Messages},
-		Each: func(scan func(...any) error) error {
-			one, err := row.scan(scan)
-			if err != nil {
-				return err
-			}
-			if into.Messages == nil { // numbers are spread about evenly over the buckets
-				into.Messages = make([]store.Outgoing, 0, min(int64(limit.Messages), (end-c.Last)/store.Buckets*5/4+1))
-			}
-			into.Messages = append(into.Messages, one)
-			bytes += max(len(one.Payload), len(one.Ciphertext))
-			if len(into.Messages) == limit.Messages || bytes >= limit.Bytes {
-				into.Through = one.Number
-				return db.ErrEnough
-			}
-			return nil
-		},
+	into.Through = min(c.High, (block+1)*slotIDs-1)
+	given := givenCursor{Bucket: c.Bucket, Prev: c.Prev, Cur: c.Cur, Last: c.Last, High: into.Through}
+	return &reading{givenCursor: given, slot: block % slots, limit: limit, into: into}
+}
+
+func (r *reading) isFull() bool {
+	return len(r.into.Messages) > 0 && (len(r.into.Messages) == r.limit.Messages || r.bytes >= r.limit.Bytes)
+}
+
+func (r *reading) add(one store.Outgoing) {
+	if r.into.Messages == nil { // numbers are spread about evenly over the buckets
+		r.into.Messages = make([]store.Outgoing, 0, min(int64(r.limit.Messages), (r.High-r.Last)/store.Buckets*5/4+1))
 	}
+	r.into.Messages = append(r.into.Messages, one)
+	if r.bytes += max(len(one.Payload), len(one.Ciphertext)); r.isFull() {
+		r.into.Through = one.Number
+	}
+}
+
+// read reads pages of one slot. A single one, as of a backlog, has the plainer statement.
+func (s *Store) read(all ...*reading) db.Call {
+	first, place, full := all[0], 1, 0
+	call := db.Call{SQL: s.sql.slot[first.slot].page, Args: []any{first.Bucket, first.Last, first.High, first.Cur, first.Prev, first.limit.Messages}}
+	row := s.newOutgoingRow()
+	if len(all) > 1 {
+		given := make([]givenCursor, len(all))
+		for i, one := range all {
+			given[i] = one.givenCursor
+		}
+		call, row = db.Call{SQL: s.sql.slot[first.slot].pages, Args: []any{asArgument(given), first.limit.Messages}}, s.newOutgoingRow(&place)
+	}
+	call.Each = func(scan func(...any) error) error {
+		one, err := row.scan(scan)
+		if err != nil || all[place-1].isFull() {
+			return err
+		}
+		if all[place-1].add(one); all[place-1].isFull() {
+			full++
+		}
+		if full == len(all) {
+			return db.ErrEnough
+		}
+		return nil
+	}
+	return call
 }
 
 func (s *Store) scanOutgoing(scan func(...any) error, more ...any) (store.Outgoing, error) {

@@ -12,16 +12,21 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/oncebox/oncebox/internal/rounds"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/wake"
 )
 
 // Store is the outbox as relays and operators see it. Its exported methods are public: package postgres embeds it.
 type Store struct {
+	forRelays
 	db     *db.DB
 	sql    statements
 	sender *wake.Sender
 }
+
+// forRelays keeps the field unexported.
+type forRelays = rounds.Handle
 
 // statements have the schema put in. Each text is a constant above the method that runs it.
 type statements struct {
@@ -42,5 +47,7 @@ func New(on *db.DB) Store {
 			return on.In(strings.ReplaceAll(text, "outbox_slot", "outbox_slot_"+strconv.Itoa(slot)))
 		})
 	}
-	return Store{db: on, sql: ready, sender: wake.NewSender(on)}
+	made := &Store{db: on, sql: ready, sender: wake.NewSender(on)}
+	made.forRelays = rounds.HandleOf(made.saveRound)
+	return *made
 }

@@ -25,7 +25,8 @@ func TestConsume_ComparesTwinsWithTheirKind(t *testing.T) {
 func TestDoor_Runs(t *testing.T) {
 	var out bytes.Buffer
 	require.NoError(t, run(t.Context(), strings.Fields("-door -volatile -messages 30 -rounds 1 -partitions 2"), &out))
-	require.Regexp(t, `\nDOOR typed=\S+ typedfar=\S+ typedbatch=\S+ contended=\S+ typedcopy=\S+ endpoint=\S+ endpointfar=\S+ deadlocks=\d+ lost=0 doubled=0\n$`, out.String())
+	require.Regexp(t, `\nDOOR typed=\S+ typedfar=\S+ typedbatch=\S+ contended=\S+ typedcopy=\S+ event=\S+ readme=\S+ readmelanes=\S+ endpoint=\S+ endpointfar=\S+ deadlocks=\d+ lost=0 doubled=0\n$`, out.String())
+	require.Regexp(t, `\nSTEADY rate=300 .* lost=0 doubled=0\n`, out.String())
 }
 
 func TestConsume_WrongUseIsExplained(t *testing.T) {

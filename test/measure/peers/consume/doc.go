@@ -11,7 +11,8 @@
 //	main.go    flags, and the rounds
 //	kinds.go   the ways to handle an order
 //	typed.go   typed handlers, and their untyped twins
-//	door.go    what -door measures: those, and endpoints.go; rotation.go is how
+//	door.go    what -door measures: those, events.go and endpoints.go; rotation.go is how
+//	steady.go  what an order costs when they come one by one
 //	twins.go   the same kinds with lanes and Defer, for -lanes and -defer
 //	turn.go    one turn: its group, its time, its books
 //	latency.go one message in an idle system

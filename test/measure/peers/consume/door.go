@@ -15,8 +15,10 @@ import (
 type contest struct {
 	title string
 	// far puts a network before Postgres, and leaves a quarter of the workers, so that the cores are not full.
-	far   bool
-	kinds []kind
+	far bool
+	// connections defaults to two more than the workers.
+	connections int
+	kinds       []kind
 }
 
 var contests = []contest{
@@ -36,6 +38,19 @@ var contests = []contest{
 		{key: "accounts", name: "Handle", share: 1, add: addTyped(1, bookEach)},
 		{key: "contended", name: "Handle, Batch: 100", share: 1, add: addTyped(100, bookEach)},
 	}},
+	{title: "The README's handler with its event, through to Kafka", connections: 16, kinds: []kind{
+		{key: "publishing", name: "plain handler that publishes after its COMMIT", share: 1, add: addPublishing},
+		{key: "event", name: "Handle and Publish", share: 1, add: addEventOnKafka(relaying{})},
+		{key: "eventkept", name: "the same without its relay", share: 1, add: addEventOnKafka(relaying{never: true})},
+		{key: "eventbatch", name: "Handle and Publish, Batch: 100", share: 2, add: addEventOnKafka(relaying{batch: 100})},
+	}},
+	{title: "The README's handler with its event, and Postgres as the broker", connections: 16, kinds: []kind{
+		{key: "river", name: "River, with 500 workers", share: 1, add: addRiver},
+		{key: "readme", name: "Handle and Publish", share: 1, add: addEventOnPostgres(relaying{})},
+		{key: "readmekept", name: "the same without its relay", share: 1, add: addEventOnPostgres(relaying{never: true})},
+		{key: "readmelanes", name: "Handle and Publish, Concurrency: 12", share: 2, add: addEventOnPostgres(relaying{lanes: 12})},
+		{key: "readmelaneskept", name: "the same without its relay", share: 2, add: addEventOnPostgres(relaying{lanes: 12, never: true})},
+	}},
 	{title: "Requests, with Postgres on loopback", kinds: []kind{
 		{key: "unguarded", name: "a transaction without a guard", share: 1, add: addClients(inTransaction(place))},
 		{key: "byhand", name: "claim and answer inserted by hand", share: 1, add: addClients(inTransaction(placeAndClaim))},
@@ -50,7 +65,7 @@ var contests = []contest{
 }
 
 // headlines are the kinds of the last line, in its order.
-var headlines = []string{"typed", "typedfar", "typedbatch", "contended", "typedcopy", "endpoint", "endpointfar"}
+var headlines = []string{"typed", "typedfar", "typedbatch", "contended", "typedcopy", "event", "readme", "readmelanes", "endpoint", "endpointfar"}
 
 func doorKinds() (all []kind) {
 	for _, c := range contests {
@@ -101,6 +116,11 @@ func (b *bench) door(ctx context.Context, out io.Writer, chosen []contest, messa
 			return err
 		}
 		fmt.Fprintln(out)
+	}
+	if slices.ContainsFunc(chosen, func(c contest) bool { return slices.Contains(names(c.kinds), "event") }) {
+		if err := b.steady(ctx, out, messages/2); err != nil {
+			return fmt.Errorf("steady stream: %w", err)
+		}
 	}
 	after, err := b.deadlocks(ctx)
 	if err != nil {

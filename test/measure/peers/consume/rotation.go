@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/test/measure/peers/internal/bed"
 )
 
@@ -100,7 +102,7 @@ func (b *bench) newRival(ctx context.Context, c contest, of *result) (_ *rival, 
 	if t.topic, err = b.NewTopic(ctx, t.workers); err != nil {
 		return nil, err
 	}
-	t.pool, err = b.NewTables(ctx, bed.Tables{Schema: t.schema, Create: createInvoice, Connections: t.workers + 2, Far: c.far})
+	t.pool, err = b.NewTables(ctx, bed.Tables{Schema: t.schema, Create: createInvoice, Connections: cmp.Or(c.connections, t.workers+2), Far: c.far})
 	return r, err
 }
 
@@ -108,7 +110,11 @@ func (b *bench) newRival(ctx context.Context, c contest, of *result) (_ *rival, 
 func (r *rival) stretch(ctx context.Context, count int, profile string) (err error) {
 	first := r.sent
 	release := func() error { return r.post(ctx, first, count) }
-	if r.post == nil {
+	if r.stage != nil {
+		if release, err = r.stage(ctx, first, count); err != nil {
+			return err
+		}
+	} else if r.post == nil {
 		records := make([]*kgo.Record, count)
 		for i := range records {
 			records[i] = r.newOrder(r.topic, i%r.workers, fmt.Sprint("order-", first+i))
@@ -127,6 +133,11 @@ func (r *rival) stretch(ctx context.Context, count int, profile string) (err err
 	began := r.Start()
 	if err := release(); err != nil {
 		return err
+	}
+	if r.stage != nil { // its consumer polls, so the stretch counts from its first commit
+		for r.left.Load() == int64(count) && deadline.Sleep(ctx, time.Millisecond) {
+			began = r.Start()
+		}
 	}
 	select {
 	case <-r.through:

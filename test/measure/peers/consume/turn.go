@@ -29,6 +29,8 @@ type turn struct {
 	run                  func(context.Context) error // in place of the router; nil for none
 	// post sends the orders with these numbers to an endpoint, and waits for the answers. It is nil for a consumer.
 	post func(ctx context.Context, first, count int) error
+	// stage stands in for that of Kafka, where Postgres is the broker.
+	stage func(ctx context.Context, first, count int) (release func() error, err error)
 	// These are of its consumer, and default to the header of the order and to none.
 	key         consumer.Keyer
 	fingerprint consumer.FingerprintFunc

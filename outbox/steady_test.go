@@ -1,0 +1,123 @@
+package outbox_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/store/memory"
+	"github.com/oncebox/oncebox/store/postgres"
+)
+
+// roundCounter is a tracer of pgx that counts the statements which have returned messages, and those which have saved cursors.
+type roundCounter struct{ reads, saves, saved atomic.Int64 }
+
+func (c *roundCounter) TraceBatchQuery(_ context.Context, _ *pgx.Conn, query pgx.TraceBatchQueryData) {
+	switch rows := query.CommandTag.RowsAffected(); {
+	case strings.Contains(query.SQL, "message_id, topic") && strings.Contains(query.SQL, "outbox_slot_") && rows > 0:
+		c.reads.Add(1)
+	case strings.Contains(query.SQL, "json_to_recordset") && query.CommandTag.Insert():
+		c.saves.Add(1)
+		c.saved.Add(rows)
+	}
+}
+
+func (*roundCounter) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
+func (*roundCounter) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBatchEndData) {}
+
+func (*roundCounter) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
+	return ctx
+}
+
+func (*roundCounter) TraceBatchStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceBatchStartData) context.Context {
+	return ctx
+}
+
+func TestRelay_ARoundOfAllBucketsTakesOneReadAndSharesItsSave(t *testing.T) {
+	t.Parallel()
+	b, counted := setup(t), new(roundCounter)
+	config := b.db.Pool.Config()
+	config.ConnConfig.Tracer = counted
+	pool, err := pgxpool.NewWithConfig(t.Context(), config)
+	require.NoError(t, err)
+	t.Cleanup(pool.Close)
+	st, err := postgres.New(pool, postgres.Config{Schema: b.db.Schema})
+	require.NoError(t, err)
+	b.runOn(st, b.sink, func(c *outbox.RelayConfig) { c.LeaseFor, c.PollMax = time.Hour, 5*time.Millisecond })
+	var want []string
+	for wave, isShared := 0, false; !isShared; wave++ { // a worker that is late misses its round
+		require.Less(t, wave, 100)
+		reads, saves, saved := counted.reads.Load(), counted.saves.Load(), counted.saved.Load()
+		var messages []outbox.Message
+		for key := range 200 {
+			want = append(want, fmt.Sprint(wave, " ", key))
+			messages = append(messages, text(fmt.Sprint(key), want[len(want)-1]))
+		}
+		b.append(messages...)
+		b.published(want...)
+		b.eventually(func() bool { return counted.saved.Load() >= saved+store.Buckets }, func() string { return "cursors are unsaved" })
+		isShared = counted.reads.Load() == reads+1 && counted.saves.Load() == saves+1
+	}
+}
+
+// polled counts the rounds of a store in memory.
+type polled struct {
+	*memory.Store
+	rounds atomic.Int64
+}
+
+func (p *polled) Open(ctx context.Context, beginnings []string) (store.Opening, error) {
+	p.rounds.Add(1)
+	return p.Store.Open(ctx, beginnings)
+}
+
+func TestRelay_AStreamSharesRoundsAndLoneMessagesLeaveAtOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		st, sink, sent := &polled{Store: memory.New()}, newMemorySink(), 0
+		(&bed{t: t}).runOn(st, sink, func(c *outbox.RelayConfig) { c.PollMax = time.Second })
+		send := func() {
+			sent++
+			id := dedup.ClaimID{1, byte(sent), byte(sent >> 8)}
+			unit, _, err := st.Begin(t.Context(), store.Claim{ID: id, Consumer: store.Consumer{Name: "billing", Retention: time.Hour}})
+			require.NoError(t, err)
+			require.NoError(t, outbox.Append(unit.Context(t.Context()), st, text(fmt.Sprint(sent), "")))
+			require.NoError(t, unit.Commit(t.Context()))
+		}
+		delay := func() time.Duration {
+			began := time.Now()
+			for synctest.Wait(); len(sink.messages()) < sent; synctest.Wait() {
+				time.Sleep(time.Millisecond)
+			}
+			return time.Since(began)
+		}
+		time.Sleep(time.Minute)
+		st.rounds.Store(0)
+		for range 3000 {
+			send()
+			time.Sleep(time.Second / 300)
+		}
+		require.LessOrEqual(t, delay(), 20*time.Millisecond)
+		require.InDelta(t, 500, st.rounds.Load(), 30)
+
+		time.Sleep(time.Second)
+		send()
+		require.Zero(t, delay())
+		for range 500 { // each follows from the last, as the commands of a saga do
+			time.Sleep(2 * time.Millisecond)
+			send()
+			require.LessOrEqual(t, delay(), 5*time.Millisecond)
+		}
+	})
+}
