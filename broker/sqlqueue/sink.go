@@ -26,6 +26,8 @@ const (
 	writers = 2
 	// mostShared is the number of messages from which a transaction takes no further page.
 	mostShared = 500
+	// mostInserted is the number of bytes from which a statement takes no further message.
+	mostInserted = 1 << 20
 	// writeTimeout bounds one transaction. A table that stays locked for longer holds up only its own topic.
 	writeTimeout = 5 * time.Second
 )
@@ -136,18 +138,40 @@ func (s *sink) Publish(ctx context.Context, page outbox.Page) []error {
 	})
 }
 
+// writeSettings keeps Postgres from planning each insert for the length of its arrays.
+const writeSettings = `SELECT set_config('lock_timeout', $1, true), set_config('plan_cache_mode', 'force_generic_plan', true)`
+
+// rows are the arguments of one insert.
+type rows struct {
+	query         *pgx.QueuedQuery
+	ids, metadata []string
+	payloads      [][]byte
+	bytes         int
+}
+
+func (r *rows) add(one store.Outgoing) {
+	metadata := metadataOf(one)
+	r.ids, r.payloads, r.metadata = append(r.ids, one.ID), append(r.payloads, one.Payload), append(r.metadata, metadata)
+	r.bytes += len(one.Payload) + len(metadata)
+	r.query.Arguments = []any{r.ids, r.payloads, r.metadata}
+}
+
 // write inserts messages in order, all or none. Its errors are those of [outbox.Sink].
 func (s *sink) write(ctx context.Context, messages ...store.Outgoing) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*writeTimeout)
 	defer cancel()
 	var trip pgx.Batch // runs as one transaction
-	trip.Queue(`SELECT set_config('lock_timeout', $1, true)`, fmt.Sprint(writeTimeout.Milliseconds()))
+	trip.Queue(writeSettings, fmt.Sprint(writeTimeout.Milliseconds()))
+	filling := make(map[string]*rows)
 	for _, one := range messages {
 		insert, err := s.insertInto(ctx, one.Topic)
 		if err != nil {
 			return err
 		}
-		trip.Queue(insert, one.ID, one.Payload, metadataOf(one))
+		if filling[insert] == nil || filling[insert].bytes >= mostInserted {
+			filling[insert] = &rows{query: trip.Queue(insert)}
+		}
+		filling[insert].add(one)
 	}
 	err := s.config.Pool.SendBatch(ctx, &trip).Close()
 	if err != nil {
@@ -170,14 +194,15 @@ func (s *sink) insertInto(ctx context.Context, topic string) (string, error) {
 	case err != nil:
 		return "", classify(err)
 	}
-	columns, values := `uuid, payload, metadata`, `$1::text, $2::bytea, $3::text::json`
+	columns, values := `uuid, payload, metadata`, `id, payload, metadata::json`
 	if found.payload != "bytea" {
-		values = `$1::text, convert_from(nullif($2::bytea, ''), 'UTF8')::` + found.payload + `, $3::text::json`
+		values = `id, convert_from(nullif(payload, ''), 'UTF8')::` + found.payload + `, metadata::json`
 	}
 	if found.stream {
 		columns, values = columns+`, transaction_id`, values+`, pg_current_xact_id()`
 	}
-	insert := `INSERT INTO ` + found.table + ` (` + columns + `) VALUES (` + values + `)`
+	insert := `INSERT INTO ` + found.table + ` (` + columns + `) SELECT ` + values + `
+FROM unnest($1::text[], $2::bytea[], $3::text[]) WITH ORDINALITY AS sent (id, payload, metadata, place) ORDER BY place`
 	s.inserts.Store(topic, insert)
 	return insert, nil
 }

@@ -257,7 +257,7 @@ func (s *Store) save(cursors ...store.Cursor) db.Call {
 	return db.Call{SQL: s.sql.bucket.save, Args: []any{asArgument(given)}, Each: db.SkipRow}
 }
 
-// saveRound is a [rounds.Save].
+// saveRound is a [rounds.Save]. It also records a tick if one is due, which then needs no transaction of its own.
 func (s *Store) saveRound(ctx context.Context, cursors []store.Cursor) (lost []int, err error) {
 	held, call := make(map[int]bool), s.save(cursors...)
 	call.Each = func(scan func(...any) error) error {
@@ -266,7 +266,7 @@ func (s *Store) saveRound(ctx context.Context, cursors []store.Cursor) (lost []i
 		held[bucket] = true
 		return err
 	}
-	if err := s.db.Pipeline(ctx, call); err != nil {
+	if err := s.db.Pipeline(ctx, pageSettings, db.Call{SQL: s.sql.window.ticked, Each: db.SkipRow}, db.Call{SQL: s.sql.window.tick}, call); err != nil {
 		return nil, db.Unavailable("save cursor", err)
 	}
 	for _, one := range cursors {

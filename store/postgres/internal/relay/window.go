@@ -72,7 +72,7 @@ func (s *Store) Open(ctx context.Context, beginnings []string) (store.Opening, e
 }
 
 // Statements of a tick. The number is taken after the sequence was read, in a transaction
-// that has none yet.
+// that has none yet. Each round reads again all that follows a tick, so a fast stream gets one for every 256 messages.
 //
 // Invariant: the sequence is read by the function, which locks it. A plain SELECT may see it
 // in the middle of nextval(), up to 32 ahead, and a window that begins there loses messages.
@@ -84,7 +84,7 @@ SELECT pg_current_xact_id(), current_setting('oncebox_tick.last_id')::bigint
 WHERE NOT EXISTS (
   SELECT FROM (SELECT last_id, at FROM oncebox.outbox_tick ORDER BY xid DESC LIMIT 1) AS latest
   WHERE latest.last_id = current_setting('oncebox_tick.last_id')::bigint
-     OR latest.at > clock_timestamp() - interval '900 milliseconds'
+     OR latest.last_id > current_setting('oncebox_tick.last_id')::bigint - 256 AND latest.at > clock_timestamp() - interval '900 milliseconds'
 )
 ON CONFLICT DO NOTHING`
 	// forgetTicks deletes the ticks before the oldest that a bucket may still need.
