@@ -25,7 +25,7 @@
 // and a message follows every message of its key that its transaction could see.
 //
 // The relay works in rounds. Each saves the cursors of the windows that were finished since the last, and reads the next windows of all
-// idle buckets together. Under a steady stream, rounds are 20 ms apart.
+// idle buckets together. Under a steady stream, rounds are 20 or 40 ms apart.
 //
 // A commit wakes the relays of its own process, and those of others if the store is a [store.Listening]. Relays also
 // poll, so a wake-up that is lost delays a message by at most [RelayConfig].PollMax.

@@ -19,9 +19,10 @@ import (
 
 const (
 	// sharedRound is the time between rounds under a steady stream. A message waits for half of that on average.
+	// A fast stream gets twice as long, which halves what the database and the broker do for its rounds.
 	sharedRound = 20 * time.Millisecond
 	// A stream is steady from steadyFrom messages in streamMemory. One message after the other, as of a saga, can't reach that.
-	steadyFrom, streamMemory = 25, 100 * time.Millisecond
+	steadyFrom, fastFrom, streamMemory = 25, 55, 100 * time.Millisecond
 )
 
 // stream counts recent messages. Each counts less as it grows older.
@@ -37,7 +38,10 @@ func (s *stream) add(messages int, now time.Time) {
 
 // between returns the least time from one round to the next.
 func (s *stream) between() time.Duration {
-	if s.recent >= steadyFrom {
+	switch {
+	case s.recent >= fastFrom:
+		return 2 * sharedRound
+	case s.recent >= steadyFrom:
 		return sharedRound
 	}
 	return minPoll

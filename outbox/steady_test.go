@@ -103,13 +103,15 @@ func TestRelay_AStreamSharesRoundsAndLoneMessagesLeaveAtOnce(t *testing.T) {
 			return time.Since(began)
 		}
 		time.Sleep(time.Minute)
-		st.rounds.Store(0)
-		for range 3000 {
-			send()
-			time.Sleep(time.Second / 300)
+		for _, stream := range []struct{ rate, between time.Duration }{{300, 20 * time.Millisecond}, {800, 40 * time.Millisecond}} {
+			st.rounds.Store(0)
+			for range 10 * stream.rate {
+				send()
+				time.Sleep(time.Second / stream.rate)
+			}
+			require.LessOrEqual(t, delay(), stream.between)
+			require.InDelta(t, int(10*time.Second/stream.between), st.rounds.Load(), 30)
 		}
-		require.LessOrEqual(t, delay(), 20*time.Millisecond)
-		require.InDelta(t, 500, st.rounds.Load(), 30)
 
 		time.Sleep(time.Second)
 		send()
