@@ -47,7 +47,7 @@ func (s *session) openWindows(ctx context.Context) error {
 		}
 		unwatch()
 		news, unwatch = nil, func() {}
-		if soon := s.stream.between() - time.Since(looked); soon > 0 { // frequent commits share a window
+		if soon := min(s.stream.between(), s.config.PollMax) - time.Since(looked); soon > 0 { // frequent commits share a window
 			next = time.Now().Add(soon)
 			timer.Reset(soon)
 			continue

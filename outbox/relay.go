@@ -44,7 +44,7 @@ type RelayConfig struct {
 	// to 15 s, or to PollMax if that is longer.
 	LeaseFor time.Duration
 	// PollMax is the longest interval between polls, and so how long a message waits whose commit has not woken the
-	// relay. While messages keep arriving, the interval is 5 to 40 ms. From 5 ms to a minute; defaults to 1 s,
+	// relay. While messages keep arriving, the interval is 5 to 40 ms, within that. From 5 ms to a minute; defaults to 1 s,
 	// and on DynamoDB to 2 s.
 	PollMax time.Duration
 	// NoListen saves the connection on which commits in other processes wake the relay; see [store.Listening]. Their

@@ -15,7 +15,8 @@ import (
 // A round saves the cursors of the windows that were finished since the last one, and then opens and reads the next windows. Each of
 // these is one call of the store, for any number of buckets.
 //
-// Invariant: a bucket publishes nothing while the cursor behind its last page is unsaved.
+// Invariant: while the cursor behind a bucket's last page is unsaved, the bucket publishes nothing, and no renewal saves that cursor.
+// A store that deletes published messages would keep them then, although the cursor's mark has passed them.
 
 const (
 	// sharedRound is the time between rounds under a steady stream. A message waits for half of that on average.

@@ -175,7 +175,7 @@ func (s *session) renew(ctx, working context.Context, fresh bool) error {
 	defer s.turn.Unlock()
 	request := store.LeaseRequest{Relay: s.id, For: s.config.LeaseFor, Fresh: fresh, Unparked: s.unparked()}
 	for bucket, cursor := range s.idle {
-		if one := s.buckets[bucket]; one != nil && !s.opening[bucket] && cursor.Ahead >= 0 && cursor != one.saved {
+		if one := s.buckets[bucket]; one != nil && !s.opening[bucket] && !one.unsaved && cursor.Ahead >= 0 && cursor != one.saved {
 			cursor = s.marked(cursor)
 			one.saved, s.idle[bucket] = cursor, cursor
 			request.Idle = append(request.Idle, cursor)

@@ -3,6 +3,7 @@ package outbox_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -82,6 +84,62 @@ func (p *polled) Open(ctx context.Context, beginnings []string) (store.Opening, 
 	return p.Store.Open(ctx, beginnings)
 }
 
+// commitOne commits a message with a key of its own.
+func commitOne(t *testing.T, st *memory.Store, number int) {
+	t.Helper()
+	id := dedup.ClaimID{1, byte(number), byte(number >> 8)}
+	unit, _, err := st.Begin(t.Context(), store.Claim{ID: id, Consumer: store.Consumer{Name: "billing", Retention: time.Hour}})
+	require.NoError(t, err)
+	require.NoError(t, outbox.Append(unit.Context(t.Context()), st, text(fmt.Sprint(number), "")))
+	require.NoError(t, unit.Commit(t.Context()))
+}
+
+// saveWatcher is a store and its sink. It fails a test if anything but Save follows a bucket's page.
+type saveWatcher struct {
+	*memory.Store
+	t        *testing.T
+	unsaved  [store.Buckets]atomic.Bool
+	renewals atomic.Int64 // that came while a page was unsaved
+}
+
+func (w *saveWatcher) Publish(_ context.Context, page outbox.Page) []error {
+	assert.False(w.t, w.unsaved[page.Bucket].Swap(true), "a page follows one that is unsaved")
+	return make([]error, len(page.Messages))
+}
+
+func (w *saveWatcher) Save(ctx context.Context, cursor store.Cursor) error {
+	w.unsaved[cursor.Bucket].Store(false)
+	return w.Store.Save(ctx, cursor)
+}
+
+func (w *saveWatcher) Lease(ctx context.Context, request store.LeaseRequest) (store.Lease, error) {
+	for bucket := range w.unsaved {
+		if w.unsaved[bucket].Load() {
+			w.renewals.Add(1)
+			assert.False(w.t, slices.ContainsFunc(request.Idle, func(c store.Cursor) bool { return c.Bucket == bucket }), "a renewal passes an unsaved page")
+		}
+	}
+	return w.Store.Lease(ctx, request)
+}
+
+func TestRelay_NothingPassesAPageThatWaitsForItsRoundsSave(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		st := &saveWatcher{Store: memory.New(), t: t}
+		(&bed{t: t}).runOn(st, st, func(c *outbox.RelayConfig) { c.LeaseFor = time.Second })
+		for number := range 3000 {
+			commitOne(t, st.Store, number)
+			time.Sleep(time.Second / 700)
+		}
+		require.Positive(t, st.renewals.Load())
+		time.Sleep(2 * 20 * time.Millisecond) // a round for the last message, and one for its save
+		synctest.Wait()
+		for bucket := range st.unsaved {
+			require.False(t, st.unsaved[bucket].Load(), "the last page is saved within PollMax")
+		}
+	})
+}
+
 func TestRelay_AStreamSharesRoundsAndLoneMessagesLeaveAtOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -89,11 +147,7 @@ func TestRelay_AStreamSharesRoundsAndLoneMessagesLeaveAtOnce(t *testing.T) {
 		(&bed{t: t}).runOn(st, sink, func(c *outbox.RelayConfig) { c.PollMax = time.Second })
 		send := func() {
 			sent++
-			id := dedup.ClaimID{1, byte(sent), byte(sent >> 8)}
-			unit, _, err := st.Begin(t.Context(), store.Claim{ID: id, Consumer: store.Consumer{Name: "billing", Retention: time.Hour}})
-			require.NoError(t, err)
-			require.NoError(t, outbox.Append(unit.Context(t.Context()), st, text(fmt.Sprint(sent), "")))
-			require.NoError(t, unit.Commit(t.Context()))
+			commitOne(t, st.Store, sent)
 		}
 		delay := func() time.Duration {
 			began := time.Now()

@@ -3,6 +3,7 @@ package mongodb
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -62,6 +63,45 @@ func (s *Store) fieldsOf(cursor store.Cursor) m {
 	return fields
 }
 
+// saving returns the update that stores a cursor with the messages that it has passed.
+func (s *Store) saving(cursor store.Cursor, passed []rowKey) m {
+	fields := s.fieldsOf(cursor)
+	if len(passed) > 0 {
+		fields["passed"] = passed
+	}
+	return m{"$set": fields, "$inc": m{"saves": 1}}
+}
+
+// forRelays keeps the field of the store unexported.
+type forRelays = rules.Rounds
+
+// saveRound is Save for cursors of different buckets, with one request for them and one for their messages. It returns the buckets whose lease is lost.
+func (s *Store) saveRound(ctx context.Context, cursors []store.Cursor) (lost []int, err error) {
+	passed, writes := make([][]rowKey, len(cursors)), make([]mongo.WriteModel, len(cursors))
+	for i, cursor := range cursors {
+		passed[i] = s.pages.PassedBy(cursor)
+		writes[i] = updateOf(fenceOf(cursor), s.saving(cursor, passed[i]))
+	}
+	allHeld := false
+	err = s.do(ctx, "save cursor", func(ctx context.Context) error {
+		held, err := writeAll(ctx, s.c.buckets, writes)
+		if allHeld = held == int64(len(cursors)); !allHeld {
+			return err
+		}
+		return s.deleteRows(ctx, slices.Concat(passed...))
+	})
+	for i, cursor := range cursors {
+		if err == nil && !allHeld { // only a single write says whose lease is lost
+			if err = s.Save(ctx, cursor); errors.Is(err, store.ErrLeaseLost) {
+				lost, err = append(lost, cursor.Bucket), nil
+			}
+		} else if len(passed[i]) > 0 {
+			s.pages.Saved(cursor, err)
+		}
+	}
+	return lost, err
+}
+
 // Save stores a cursor, and deletes the messages that it has passed; see [store.Outbox]. It uses no transaction, which a
 // relay that died would leave on the bucket.
 func (s *Store) Save(ctx context.Context, cursor store.Cursor) error {
@@ -72,11 +112,7 @@ func (s *Store) Save(ctx context.Context, cursor store.Cursor) error {
 func (s *Store) save(ctx context.Context, doing string, cursor store.Cursor, more func(ctx context.Context, was bucketDoc, passes bool) error) (err error) {
 	passed := s.pages.PassedBy(cursor)
 	write := func(ctx context.Context, _ *work) error {
-		fields := s.fieldsOf(cursor)
-		if len(passed) > 0 {
-			fields["passed"] = passed
-		}
-		was, err := decoded[bucketDoc](s.c.buckets.FindOneAndUpdate(ctx, fenceOf(cursor), m{"$set": fields, "$inc": m{"saves": 1}},
+		was, err := decoded[bucketDoc](s.c.buckets.FindOneAndUpdate(ctx, fenceOf(cursor), s.saving(cursor, passed),
 			options.FindOneAndUpdate().SetProjection(m{"places": 1})))
 		switch {
 		case err == nil && was == nil:

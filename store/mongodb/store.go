@@ -72,6 +72,7 @@ func (c Config) validate() error {
 // has every role of package store except Onward, Leftovers, Listening, Idling and Streaming. It is safe for concurrent use, and need not be
 // closed.
 type Store struct {
+	forRelays
 	users  *mongo.Database // as the program has given it
 	db     *mongo.Database // with the store's own concerns and encoding
 	c      collections
@@ -157,10 +158,12 @@ func New(db *mongo.Database, config Config) (*Store, error) {
 	own := db.Client().Database(db.Name(), options.Database().
 		SetReadPreference(readpref.Primary()).SetReadConcern(readconcern.Majority()).SetWriteConcern(writeconcern.Majority()).
 		SetRegistry(registry()).SetBSONOptions(new(options.BSONOptions)))
-	return &Store{
+	s := &Store{
 		users: db, db: own, c: collectionsOf(own), config: config, keys: seal.Cached(config.Encryption),
 		clock: &clock.Clock{Step: time.Millisecond, Lasts: time.Second}, vetting: make(chan struct{}, 1), pulse: newPulse(), appended: bell.New(), sagasDue: bell.New(),
-	}, nil
+	}
+	s.forRelays = rules.RoundsOf(s.saveRound)
+	return s, nil
 }
 
 // Connect returns a store in the database that url names, as in mongodb://localhost/shop, on a client of its own that has

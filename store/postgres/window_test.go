@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/rounds"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -118,6 +119,24 @@ func TestWindow_TicksBoundTheScanAndOldOnesAreForgotten(t *testing.T) {
 		require.NoError(t, err)
 		start = opening.Starts[r.cursor.Prev]
 		ticks = db.Counts(t, `SELECT 'ticks', count(*)::int FROM %s`, "outbox_tick")["ticks"]
+	}
+}
+
+func TestWindow_ARoundRecordsATickForManyMessagesOnly(t *testing.T) {
+	t.Parallel()
+	db := setup(t)
+	st := open(t, db)
+	cursors := []store.Cursor{newRelay(t, st).cursor}
+	for _, step := range []struct{ messages, ticks int }{{1, 2}, {255, 2}, {1, 3}, {0, 3}} {
+		_, err := db.Pool.Exec(t.Context(), `UPDATE `+table(db, "outbox_tick")+` SET at = at + interval '1 hour'`) // so that none is due by its age
+		require.NoError(t, err)
+		for range step.messages {
+			append1(t, db, st, "")
+		}
+		lost, err := rounds.SaveOf(st)(t.Context(), cursors)
+		require.NoError(t, err)
+		require.Empty(t, lost)
+		require.Equal(t, step.ticks, db.Counts(t, `SELECT 'ticks', count(*)::int FROM %s`, "outbox_tick")["ticks"], step)
 	}
 }
 

@@ -1,13 +1,33 @@
 package storetest
 
 import (
+	"errors"
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/rounds"
 	"github.com/oncebox/oncebox/store"
 )
+
+// saveRound saves cursors as a relay does, and returns the buckets whose lease is lost.
+func (b bench) saveRound(cursors []store.Cursor) (lost []int) {
+	if together := rounds.SaveOf(b.Outbox); together != nil {
+		lost, err := together(b.t.Context(), cursors)
+		require.NoError(b.t, err)
+		return lost
+	}
+	for _, one := range cursors {
+		if err := b.Outbox.Save(b.t.Context(), one); errors.Is(err, store.ErrLeaseLost) {
+			lost = append(lost, one.Bucket)
+		} else {
+			require.NoError(b.t, err)
+		}
+	}
+	return lost
+}
 
 func leases() []fact {
 	one, two, three := store.RelayID{1}, store.RelayID{2}, store.RelayID{3}
@@ -51,6 +71,22 @@ func leases() []fact {
 			old.Cur, old.High = old.Prev, 1
 			_, err := b.Outbox.SaveAndRead(t.Context(), old, store.Limit{Messages: 1, Bytes: 1})
 			require.ErrorIs(t, err, store.ErrLeaseLost)
+		}},
+		{"a round saves the cursors of the buckets that are held, and no other", withOutbox, func(t *testing.T, b bench) {
+			var cursors []store.Cursor
+			for _, leased := range b.lease(one, time.Minute).Buckets[:3] {
+				leased.Cursor.Mark, leased.Cursor.Ahead = "first", 1
+				cursors = append(cursors, leased.Cursor)
+			}
+			require.Empty(t, b.saveRound(cursors))
+			require.NoError(t, b.Outbox.Release(t.Context(), cursors[1]))
+			for i := range cursors {
+				cursors[i].Mark = fmt.Sprint(i)
+			}
+			require.Equal(t, []int{1}, b.saveRound(cursors))
+			for i, want := range []string{"0", "first", "2"} {
+				require.Equal(t, want, b.lease(one, time.Minute).Buckets[i].Cursor.Mark)
+			}
 		}},
 		{"a cursor comes back as it was saved", withOutbox, func(t *testing.T, b bench) {
 			cursor := b.lease(one, time.Minute).Buckets[3].Cursor

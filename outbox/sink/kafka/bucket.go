@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -27,11 +26,8 @@ type bucket struct {
 	// client is its producer, which connects when it is first used. shared is the client of all buckets.
 	client, shared *kgo.Client
 
-	fence fence
-	// waited means that the producer was not readied at the takeover, and connected that it may have got its ID.
-	waited, connected bool
-	// failed means that it could not be readied for a page.
-	failed atomic.Bool
+	// fence is nil if the producer was readied at the takeover.
+	fence *fence
 
 	resumed     bool // what earlier producers have left is known
 	numbers     numbers
@@ -56,20 +52,15 @@ func newBucket(config Config, shared *kgo.Client, from outbox.Takeover) (*bucket
 	if err != nil {
 		return nil, fmt.Errorf("open producer: %w", err)
 	}
-	return &bucket{
-		config: config, epoch: from.Epoch, number: from.Bucket, id: id, key: key, client: client, shared: shared,
-		fence: fence{producer: -1, epoch: -1}, numbers: make(numbers),
-	}, nil
+	return &bucket{config: config, epoch: from.Epoch, number: from.Bucket, id: id, key: key, client: client, shared: shared, numbers: make(numbers)}, nil
 }
 
 // publish sends the page's messages that are not published yet.
 func (b *bucket) publish(ctx context.Context, page outbox.Page) []error {
 	if b.dirty || !b.resumed {
 		if err := b.connect(ctx); err != nil {
-			b.failed.Store(!b.resumed)
 			return all(page.Messages, err)
 		}
-		b.failed.Store(false)
 	}
 	b.numbers.forget(page.Round, page.Inherited)
 	results := make([]error, len(page.Messages))
@@ -281,7 +272,7 @@ func (b *bucket) over(err error) error {
 	switch {
 	case oneOf(err, ofOwner):
 		return fmt.Errorf("%w: %w", outbox.ErrFenced, err)
-	case !b.resumed && !b.waited:
+	case !b.resumed && (b.fence == nil || !b.fence.stands): // in Resume
 		return fmt.Errorf("%w: %w", outbox.ErrOutage, err)
 	}
 	if away := ping(context.Background(), b.client); away != nil {

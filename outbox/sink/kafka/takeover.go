@@ -29,6 +29,8 @@ type fence struct {
 	// partition is the bucket's in the topic of numbers, and end the next offset there.
 	partition int32
 	end       int64
+	// stands means that the takeover has succeeded, and confirmed that no other had followed when the producer began to connect.
+	stands, confirmed bool
 }
 
 // askAgainAfter is the pause while a transaction ends, or a partition has no leader.
@@ -38,6 +40,7 @@ const askAgainAfter = 20 * time.Millisecond
 func (b *bucket) takeOver(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, b.config.PublishTimeout)
 	defer cancel()
+	b.fence = &fence{producer: -1, epoch: -1}
 	if err := b.raiseEpoch(ctx); err != nil {
 		return err
 	}
@@ -54,7 +57,7 @@ func (b *bucket) takeOver(ctx context.Context) error {
 	if !has || own.Err != nil {
 		return b.noNumbers(errors.Join(own.Err, ends.Error()))
 	}
-	b.fence.end = own.Offset
+	b.fence.end, b.fence.stands = own.Offset, true
 	return nil
 }
 
@@ -80,20 +83,20 @@ func (b *bucket) raiseEpoch(ctx context.Context) error {
 
 // connect readies the bucket's own producer.
 func (b *bucket) connect(ctx context.Context) error {
-	if !b.connected {
+	if b.fence != nil && !b.fence.confirmed {
 		brief, cancel := context.WithTimeout(ctx, b.config.PublishTimeout)
 		defer cancel()
 		if err := b.raiseEpoch(brief); err != nil { // or the producer would fence a later owner
 			return err
 		}
-		b.connected = true
+		b.fence.confirmed = true
 	}
 	return b.recover(ctx)
 }
 
 // checkUnchanged is given the bucket's last record of numbers, or nil, and the producer's first record.
 func (b *bucket) checkUnchanged(found, marker *kgo.Record) error {
-	if b.resumed || !b.waited || marker.Partition == b.fence.partition && (found == nil || found.Offset < b.fence.end) {
+	if b.resumed || b.fence == nil || marker.Partition == b.fence.partition && (found == nil || found.Offset < b.fence.end) {
 		return nil
 	}
 	return fmt.Errorf("%w: another has published since the takeover", outbox.ErrFenced)

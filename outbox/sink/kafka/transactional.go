@@ -18,8 +18,7 @@ type Transactional struct {
 
 	mu      sync.Mutex
 	buckets map[place]*bucket
-	// troubled are those whose last producer could not be readied.
-	troubled map[place]bool
+	used    map[place]bool // they have had a page
 }
 
 // place is a bucket of an outbox.
@@ -54,17 +53,15 @@ func NewTransactional(ctx context.Context, config Config) (*Transactional, error
 		}
 		return nil, err
 	}
-	return &Transactional{config: config, shared: shared, buckets: make(map[place]*bucket), troubled: make(map[place]bool)}, nil
+	return &Transactional{config: config, shared: shared, buckets: make(map[place]*bucket), used: make(map[place]bool)}, nil
 }
 
 // Resume fences the bucket's former owner; see [outbox.Resumer]. What that one has published last is read before the first page.
 func (t *Transactional) Resume(ctx context.Context, from outbox.Takeover) error {
 	at := place{from.Origin, from.Bucket}
 	t.mu.Lock()
-	former := t.buckets[at]
+	former, used := t.buckets[at], t.used[at]
 	delete(t.buckets, at)
-	eager := t.troubled[at] || former != nil && former.failed.Load()
-	t.troubled[at] = eager
 	t.mu.Unlock()
 	if former != nil {
 		former.client.Close()
@@ -73,11 +70,10 @@ func (t *Transactional) Resume(ctx context.Context, from outbox.Takeover) error 
 	if err != nil {
 		return err
 	}
-	if eager { // so that the relay does not blame its messages
+	if used { // if its producer keeps failing, the relay waits here, and does not blame its messages
 		err = taken.connect(ctx)
 	} else {
 		err = taken.takeOver(ctx)
-		taken.waited = true
 	}
 	if err != nil {
 		taken.client.Close()
@@ -85,7 +81,7 @@ func (t *Transactional) Resume(ctx context.Context, from outbox.Takeover) error 
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.buckets[at], t.troubled[at] = taken, false
+	t.buckets[at] = taken
 	return nil
 }
 
@@ -98,8 +94,10 @@ func (t *Transactional) Mark(int) string { return "" }
 
 // Publish sends a page; see [outbox.Sink].
 func (t *Transactional) Publish(ctx context.Context, page outbox.Page) []error {
+	at := place{page.Origin, page.Bucket}
 	t.mu.Lock()
-	owned := t.buckets[place{page.Origin, page.Bucket}]
+	owned := t.buckets[at]
+	t.used[at] = true
 	t.mu.Unlock()
 	if owned == nil || owned.epoch != page.Epoch {
 		return all(page.Messages, fmt.Errorf("%w: it was not resumed", outbox.ErrFenced))

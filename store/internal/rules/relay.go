@@ -9,8 +9,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/rounds"
 	"github.com/oncebox/oncebox/store"
 )
+
+// Rounds is [rounds.Handle], for a backend in a module of its own.
+type Rounds = rounds.Handle
+
+// RoundsOf is [rounds.HandleOf].
+func RoundsOf(save rounds.Save) Rounds { return rounds.HandleOf(save) }
 
 // CheckLease checks the length of a relay's lease.
 func CheckLease(request store.LeaseRequest) error {
