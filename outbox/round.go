@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/oncebox/oncebox/internal/rounds"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -73,10 +74,10 @@ func (s *session) saveRound(ctx context.Context, cursors []store.Cursor) (held [
 }
 
 func (s *session) saveAll(ctx context.Context, cursors []store.Cursor) (lost []int, err error) {
-	if s.roles.SaveRound != nil {
+	if together := rounds.SaveOf(s.roles.Rounds); together != nil {
 		ctx, cancel := s.store.enter(ctx)
 		defer cancel()
-		return s.roles.SaveRound(ctx, cursors)
+		return together(ctx, cursors)
 	}
 	var saving errgroup.Group
 	var isLost [store.Buckets]bool

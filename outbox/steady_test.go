@@ -73,6 +73,28 @@ func TestRelay_ARoundOfAllBucketsTakesOneReadAndSharesItsSave(t *testing.T) {
 	}
 }
 
+// ownSave is a program's wrapper around a store.
+type ownSave struct {
+	*postgres.Store
+	saves atomic.Int64
+}
+
+func (o *ownSave) Save(ctx context.Context, cursor store.Cursor) error {
+	o.saves.Add(1)
+	return o.Store.Save(ctx, cursor)
+}
+
+func TestRelay_ARoundCallsTheSaveOfAWrapper(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	st, err := postgres.New(b.db.Pool, postgres.Config{Schema: b.db.Schema})
+	require.NoError(t, err)
+	wrapped := &ownSave{Store: st}
+	b.runOn(wrapped, b.sink, nil)
+	b.append(text("a", "1"))
+	b.eventually(func() bool { return wrapped.saves.Load() > 0 }, func() string { return "its Save is not called" })
+}
+
 // polled counts the rounds of a store in memory.
 type polled struct {
 	*memory.Store

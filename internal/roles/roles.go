@@ -88,7 +88,7 @@ type Store struct {
 	Lagging      Lagging
 	Withholding  Withholding
 	Metered      metered.Store
-	SaveRound    rounds.Save
+	Rounds       rounds.Holder
 
 	// NoTransactions means that the store embeds [store.NoTransactions]. A user's wrapper may hide that.
 	NoTransactions bool
@@ -166,7 +166,7 @@ func Of(st any) *Store {
 	s.Lagging, _ = st.(Lagging)
 	s.Withholding, _ = st.(Withholding)
 	s.Metered, _ = st.(metered.Store)
-	s.SaveRound = rounds.SaveOf(st)
+	s.Rounds, _ = st.(rounds.Holder)
 	s.NoTransactions = s.Inbox != nil && !store.HasTransactions(s.Inbox)
 	return s
 }

@@ -11,17 +11,23 @@ import (
 type Save func(ctx context.Context, cursors []store.Cursor) (lost []int, err error)
 
 // Handle is embedded in a store. Through it, [SaveOf] reaches the store, and users see no method for that.
-type Handle struct{ save Save }
+type Handle struct {
+	owner Holder
+	save  Save
+}
 
-// HandleOf returns the handle of a store.
-func HandleOf(save Save) Handle { return Handle{save} }
+// Holder is whatever embeds a [Handle].
+type Holder interface{ roundsHandle() *Handle }
 
-func (h Handle) roundsHandle() Handle { return h }
+func (h *Handle) roundsHandle() *Handle { return h }
 
-// SaveOf returns nil for a store without a handle.
-func SaveOf(st any) Save {
-	if has, is := st.(interface{ roundsHandle() Handle }); is {
-		return has.roundsHandle().save
+// Give sets the handle of a new store, which is a pointer.
+func Give(to Holder, save Save) { *to.roundsHandle() = Handle{to, save} }
+
+// SaveOf returns nil if of is nil, or a program's wrapper around a store. The wrapper may have a Save of its own.
+func SaveOf(of Holder) Save {
+	if of == nil || of.roundsHandle().owner != of {
+		return nil
 	}
-	return nil
+	return of.roundsHandle().save
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/joined"
+	"github.com/oncebox/oncebox/store/postgres/internal/relay"
 )
 
 // SQLStore stores claims and an outbox in Postgres through database/sql. It works with any Postgres
@@ -60,6 +61,7 @@ func NewSQL(db *sql.DB, config Config) (*SQLStore, error) {
 func newSQLStore(pool *sql.DB, config Config) *SQLStore {
 	s := &SQLStore{pool: pool, logger: logs.Or(config.Logger), warnings: new(logs.Tally)}
 	s.open(config, db.SQLSource{DB: pool}, carriedOnSQL, namespace.Offer{Name: config.Namespace})
+	relay.SharesRounds(s, &s.relayPart)
 	return s
 }
 

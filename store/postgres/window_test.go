@@ -259,14 +259,16 @@ func TestRing_IsEmptiedOnlyWhenAllIsPassedAndNobodyWritesToIt(t *testing.T) {
 	}
 	append1(t, db, st, "1")
 	require.Equal(t, store.Tidied{}, tidy(), "the slot in use is left alone")
-	turn()
-	require.Equal(t, store.Tidied{Full: 1}, tidy(), "it is not passed")
-
 	conn, err := db.Pool.Acquire(ctx)
 	require.NoError(t, err)
 	defer conn.Release()
 	writer, err := conn.Begin(ctx)
 	require.NoError(t, err)
+	_, err = writer.Exec(ctx, `SELECT pg_current_xact_id()`) // as one that draws an ID in this slot
+	require.NoError(t, err)
+	turn()
+	require.Equal(t, store.Tidied{Full: 1}, tidy(), "it is not passed")
+
 	_, err = writer.Exec(ctx, `INSERT INTO `+table(db, "outbox")+` (id, slot, bucket, message_id, topic, headers, payload) VALUES (100, 0, $1, 'late', 'notes', '{}', 'late')`, note("").Bucket())
 	require.NoError(t, err)
 	require.Equal(t, []string{"1"}, r.read())

@@ -14,7 +14,8 @@ import (
 
 // saveRound saves cursors as a relay does, and returns the buckets whose lease is lost.
 func (b bench) saveRound(cursors []store.Cursor) (lost []int) {
-	if together := rounds.SaveOf(b.Outbox); together != nil {
+	holder, _ := b.Outbox.(rounds.Holder)
+	if together := rounds.SaveOf(holder); together != nil {
 		lost, err := together(b.t.Context(), cursors)
 		require.NoError(b.t, err)
 		return lost

@@ -47,7 +47,8 @@ func New(on *db.DB) Store {
 			return on.In(strings.ReplaceAll(text, "outbox_slot", "outbox_slot_"+strconv.Itoa(slot)))
 		})
 	}
-	made := &Store{db: on, sql: ready, sender: wake.NewSender(on)}
-	made.forRelays = rounds.HandleOf(made.saveRound)
-	return *made
+	return Store{db: on, sql: ready, sender: wake.NewSender(on)}
 }
+
+// SharesRounds lets relays save a round at once, on the store of which s is a part.
+func SharesRounds(whole rounds.Holder, s *Store) { rounds.Give(whole, s.saveRound) }
