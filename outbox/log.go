@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"strconv"
 	"time"
@@ -57,8 +58,12 @@ func (s *session) logWorking(ctx context.Context) {
 	}
 }
 
-// logLost is called for each bucket that another relay has taken. A freeze costs all at once, so it logs once a minute.
-func (s *session) logLost(ctx context.Context) {
+// logLost is called for each bucket that is lost. A freeze costs all at once, so it logs once a minute.
+func (s *session) logLost(ctx context.Context, cause error) {
+	if errors.Is(cause, ErrFenced) { // a sink may also say so because its connection has failed
+		s.voice.lost.Log(ctx, s.config.Logger, slog.LevelWarn, "", "outbox: this relay has lost buckets at the broker; they are taken over", "error", cause)
+		return
+	}
 	s.voice.lost.Log(ctx, s.config.Logger, slog.LevelWarn, "", "outbox: this relay was silent for too long, and has lost buckets; others publish them")
 }
 

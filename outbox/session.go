@@ -256,7 +256,7 @@ func (s *session) work(ctx context.Context, one *worker) {
 	s.turn.Unlock()
 	switch {
 	case errors.Is(err, store.ErrLeaseLost):
-		s.logLost(ctx)
+		s.logLost(ctx, err)
 		s.tell(ctx, Event{Kind: EventFenced, Bucket: bucket, Err: err})
 	case err == nil:
 		s.tell(ctx, Event{Kind: EventReleased, Bucket: bucket})

@@ -3,6 +3,7 @@ package outbox_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -197,5 +198,26 @@ func TestRelay_AStreamSharesRoundsAndLoneMessagesLeaveAtOnce(t *testing.T) {
 			send()
 			require.LessOrEqual(t, delay(), 5*time.Millisecond)
 		}
+	})
+}
+
+func TestRelay_ABucketThatItsSinkGivesUpIsTakenAgainAndTheCauseLogged(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		st, sink, failed := memory.New(), newMemorySink(), false
+		sink.failWith(func(store.Outgoing) error {
+			if failed = !failed; failed {
+				return fmt.Errorf("connection refused: %w", outbox.ErrFenced)
+			}
+			return nil
+		})
+		stop := (&bed{t: t}).runOn(st, sink, func(c *outbox.RelayConfig) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+		commitOne(t, st, 1)
+		time.Sleep(time.Minute)
+		stop()
+		require.Len(t, sink.messages(), 1)
+		require.Contains(t, log.String(), "connection refused")
+		require.NotContains(t, log.String(), "silent")
 	})
 }

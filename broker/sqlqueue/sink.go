@@ -30,6 +30,8 @@ const (
 	mostInserted = 1 << 20
 	// writeTimeout bounds one transaction. A table that stays locked for longer holds up only its own topic.
 	writeTimeout = 5 * time.Second
+	// sharedWait is how long pages wait together for a lock. Then each goes by itself, so that a locked table holds up only its own.
+	sharedWait = 50 * time.Millisecond
 )
 
 // sink inserts the messages of an outbox into the tables of their topics.
@@ -98,7 +100,7 @@ func (s *sink) writeWith(own *waitingPage) {
 		defer context.AfterFunc(one.ctx, cancel)()
 		messages = append(messages, one.messages...)
 	}
-	written := len(taken) > 1 && s.write(ctx, messages...) == nil
+	written := len(taken) > 1 && s.write(ctx, sharedWait, messages...) == nil
 	for _, one := range taken {
 		one.written <- written
 	}
@@ -114,7 +116,7 @@ func (s *sink) Publish(ctx context.Context, page outbox.Page) []error {
 	case s.turn <- struct{}{}:
 		defer func() { <-s.turn }()
 		s.creator.EnsureAll(ctx, page)
-		err = s.write(ctx, page.Messages...)
+		err = s.write(ctx, writeTimeout, page.Messages...)
 	case <-ctx.Done():
 		err = fmt.Errorf("%w: %w", outbox.ErrOutage, context.Cause(ctx))
 	}
@@ -130,7 +132,7 @@ func (s *sink) Publish(ctx context.Context, page outbox.Page) []error {
 		if err := shut[one.Topic]; err != nil {
 			return err
 		}
-		err := s.write(ctx, one)
+		err := s.write(ctx, writeTimeout, one)
 		if errors.Is(err, outbox.ErrTopicOutage) || errors.Is(err, outbox.ErrOutage) {
 			shut[one.Topic] = err
 		}
@@ -157,11 +159,11 @@ func (r *rows) add(one store.Outgoing) {
 }
 
 // write inserts messages in order, all or none. Its errors are those of [outbox.Sink].
-func (s *sink) write(ctx context.Context, messages ...store.Outgoing) error {
+func (s *sink) write(ctx context.Context, lockWait time.Duration, messages ...store.Outgoing) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*writeTimeout)
 	defer cancel()
 	var trip pgx.Batch // runs as one transaction
-	trip.Queue(writeSettings, fmt.Sprint(writeTimeout.Milliseconds()))
+	trip.Queue(writeSettings, fmt.Sprint(lockWait.Milliseconds()))
 	filling := make(map[string]*rows)
 	for _, one := range messages {
 		insert, err := s.insertInto(ctx, one.Topic)

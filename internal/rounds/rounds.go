@@ -21,8 +21,8 @@ type Holder interface{ roundsHandle() *Handle }
 
 func (h *Handle) roundsHandle() *Handle { return h }
 
-// Give sets the handle of a new store, which is a pointer.
-func Give(to Holder, save Save) { *to.roundsHandle() = Handle{to, save} }
+// HandleOf returns the handle for a store, which is a pointer.
+func HandleOf(owner Holder, save Save) Handle { return Handle{owner, save} }
 
 // SaveOf returns nil if of is nil, or a program's wrapper around a store. The wrapper may have a Save of its own.
 func SaveOf(of Holder) Save {

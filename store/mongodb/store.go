@@ -162,7 +162,7 @@ func New(db *mongo.Database, config Config) (*Store, error) {
 		users: db, db: own, c: collectionsOf(own), config: config, keys: seal.Cached(config.Encryption),
 		clock: &clock.Clock{Step: time.Millisecond, Lasts: time.Second}, vetting: make(chan struct{}, 1), pulse: newPulse(), appended: bell.New(), sagasDue: bell.New(),
 	}
-	rules.ShareRounds(s, s.saveRound)
+	s.forRelays = rules.RoundsOf(s, s.saveRound)
 	return s, nil
 }
 

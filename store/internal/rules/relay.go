@@ -16,8 +16,8 @@ import (
 // Rounds is [rounds.Handle], for a backend in a module of its own.
 type Rounds = rounds.Handle
 
-// ShareRounds is [rounds.Give].
-func ShareRounds(to rounds.Holder, save rounds.Save) { rounds.Give(to, save) }
+// RoundsOf is [rounds.HandleOf].
+func RoundsOf(owner rounds.Holder, save rounds.Save) Rounds { return rounds.HandleOf(owner, save) }
 
 // CheckLease checks the length of a relay's lease.
 func CheckLease(request store.LeaseRequest) error {

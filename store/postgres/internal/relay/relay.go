@@ -51,4 +51,4 @@ func New(on *db.DB) Store {
 }
 
 // SharesRounds lets relays save a round at once, on the store of which s is a part.
-func SharesRounds(whole rounds.Holder, s *Store) { rounds.Give(whole, s.saveRound) }
+func SharesRounds(whole rounds.Holder, s *Store) { s.forRelays = rounds.HandleOf(whole, s.saveRound) }
