@@ -14,7 +14,7 @@ import (
 )
 
 // A round saves the cursors of the windows that were finished since the last one, and then opens and reads the next windows. Each of
-// these is one call of the store, for any number of buckets.
+// these is one call of the store, for any number of buckets. A store that lacks package rounds saves them side by side.
 //
 // Invariant: while the cursor behind a bucket's last page is unsaved, the bucket publishes nothing, and no renewal saves that cursor.
 // A store that deletes published messages would keep them then, although the cursor's mark has passed them.

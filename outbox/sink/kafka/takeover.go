@@ -18,8 +18,8 @@ import (
 // A producer needs three connections of its own, and managed brokers admit few in a second. So a takeover only fences the former
 // owner, through the client that all buckets share. The bucket's producer connects for its first page.
 //
-// Invariant: that producer publishes only if nobody has published for the bucket since the takeover. The relay takes no
-// message for inherited that was stored later.
+// Invariant: that producer publishes only if nobody has published for the bucket since the takeover. The relay marks only
+// its first window as inherited, so what another has published from a later one would be sent again.
 
 // fence is what a takeover has found.
 type fence struct {
@@ -29,8 +29,8 @@ type fence struct {
 	// partition is the bucket's in the topic of numbers, and end the next offset there.
 	partition int32
 	end       int64
-	// stands means that the takeover has succeeded, and confirmed that no other had followed when the producer began to connect.
-	stands, confirmed bool
+	stands    bool // the takeover has succeeded
+	confirmed bool // no other had followed it when the producer began to connect
 }
 
 // askAgainAfter is the pause while a transaction ends, or a partition has no leader.
