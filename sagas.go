@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
@@ -193,7 +194,17 @@ func (c *core) deliverEvent(ctx context.Context, from handle.Source, event refle
 	case c.mayStartLate():
 		return engine.Waits(errors.New("it has no instance, and a consumer that may start one is paused or behind"), standing.BusyEvery)
 	}
-	return engine.Stray(err)
+	return engine.Stray(err, c.retentionFor(from))
+}
+
+// retentionFor returns the longest among the versions of the saga that waits for the events of a source.
+func (c *core) retentionFor(from handle.Source) (longest time.Duration) {
+	for _, one := range c.sagaFacts {
+		if slices.Contains(one.sources, from) {
+			longest = max(longest, cmp.Or(one.retention, saga.DefaultRetention))
+		}
+	}
+	return longest
 }
 
 // mayStartLate reports whether a consumer of the program's own handlers is paused or behind.
@@ -250,7 +261,8 @@ func (c *core) fitEvents(w *wired) error {
 
 // sagaFacts is what a service must know about a definition.
 type sagaFacts struct {
-	name string
+	name      string
+	retention time.Duration // zero for the default
 	// commands means that it sends some, and typed that one is from [Send] or [Request].
 	commands, typed bool
 	sources         []handle.Source
@@ -258,7 +270,7 @@ type sagaFacts struct {
 }
 
 func factsOf[T any](definition saga.Definition[T]) sagaFacts {
-	all, actions := sagaFacts{name: definition.Name, awaits: make(map[string]string)}, []saga.Action[T]{definition.RolledBack}
+	all, actions := sagaFacts{name: definition.Name, retention: definition.Retention, awaits: make(map[string]string)}, []saga.Action[T]{definition.RolledBack}
 	for _, step := range definition.Steps {
 		actions = append(actions, step.Do, step.Compensate)
 		if event := handle.Of(&step.Do).Event; event != nil {

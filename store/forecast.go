@@ -182,7 +182,8 @@ func (s Standing) Prospect(letter StoredLetter) (Prospect, time.Time) {
 		return AlreadyDone, time.Time{}
 	case letter.Class == dedup.ClassExpired, letter.Class == dedup.ClassIndeterminate && s.Record == nil, !claimed && s.mayHaveForgotten(letter):
 		return TooOld, time.Time{}
-	case says(sagaletter.ErrOldCommand), s.Record == nil && letter.Class == dedup.ClassPermanent && parked.HasWrittenOutside(letter.Reason):
+	case says(sagaletter.ErrOldCommand), says(sagaletter.ErrOldEvent),
+		s.Record == nil && letter.Class == dedup.ClassPermanent && parked.HasWrittenOutside(letter.Reason):
 		return TooOld, time.Time{}
 	case letter.Class == dedup.ClassInvalidKey:
 		return NoKey, time.Time{}

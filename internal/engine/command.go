@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -82,6 +83,9 @@ func inTurn(first, second func(context.Context) error) func(context.Context) err
 
 // reason returns the text of a failure for a delivery's dead letter.
 func (c *Core) reason(d *delivery, err error) string {
+	if stray, is := errors.AsType[strayError](err); is && d.isOlderThan(stray.retention) {
+		err = fmt.Errorf("%w\n%w", err, letter.ErrOldEvent)
+	}
 	return letter.Reason(err.Error(), d.message.Metadata, c.service.Receiver)
 }
 
@@ -103,12 +107,22 @@ func isWaiting(err error) bool {
 }
 
 // Stray returns the error of a message that may be for nobody, such as an event without an instance. It is retried like a failure, but says
-// nothing against the handler: the brake stays off, and it leaves half of the deferral to other messages.
-func Stray(err error) error { return strayError{err} }
+// nothing against the handler: the brake stays off, and it leaves half of the deferral to other messages. retention is for how long an
+// instance is kept after its end.
+func Stray(err error, retention time.Duration) error { return strayError{err, retention} }
 
-type strayError struct{ error }
+type strayError struct {
+	error
+	retention time.Duration
+}
 
 func (e strayError) Unwrap() error { return e.error }
+
+// isOlderThan reports whether a message has been with its broker, deferred or a dead letter for longer than a time.
+func (d *delivery) isOlderThan(limit time.Duration) bool {
+	t := d.times(context.Background())
+	return slices.ContainsFunc([]time.Time{t.Stamp, t.Deferred, t.Failed}, func(at time.Time) bool { return !at.IsZero() && time.Since(at) > limit })
+}
 
 // classOfStray notes whether a failure is one of [Stray], and returns its class.
 func (d *delivery) classOfStray(class dedup.Class, err error) dedup.Class {

@@ -34,7 +34,7 @@ func forLetters(st *roles.Store, one store.Forecast, which Letters) Advice {
 	if waitsForBooking(one) && CanBook(st) {
 		return Advice{IfCauseFixed, Book{Letters: which}}
 	}
-	if sagaletter.IsMissed(one.Letter.Reason) {
+	if sagaletter.IsMissed(one.Letter.Reason) || isOldEvent(one) {
 		return Advice{IfBookedByHand, Drop{Letters: which}}
 	}
 	if one.Prospect == store.Runs && parked.IsForeign(one.Letter.Reason) {
@@ -115,6 +115,10 @@ func isOldCommand(one store.Forecast) bool {
 	return one.Prospect == store.TooOld && sagaletter.Says(one.Letter.Reason, sagaletter.ErrOldCommand)
 }
 
+func isOldEvent(one store.Forecast) bool {
+	return one.Prospect == store.TooOld && sagaletter.Says(one.Letter.Reason, sagaletter.ErrOldEvent)
+}
+
 // Words describes a prospect, in wording that fits one letter or many.
 type Words struct {
 	// Short follows a number: "365 will run".
@@ -159,6 +163,10 @@ func WordsFor(one store.Forecast) Words {
 		return Words{WordsOf(store.Runs).Short, "It is a copy of a message that has failed for good, and fails in the same way unless that cause is fixed. Look at the first letter of its claim. If you have dealt with that one, drop this."}
 	case one.Prospect == store.TooOld && parked.HasWrittenOutside(one.Letter.Reason):
 		return Words{"will stay: has written outside its transaction", "Those writes may have committed, and a run would repeat them. Take them back, and fix the handler first."}
+	case isOldEvent(one):
+		return Words{"will stay: its instance may be deleted", "No saga has taken it. See whether what it reports must be undone, and then drop the letter. Only if its instance has started since, redrive it with `--as-new`."}
+	case one.Prospect == store.Runs && sagaletter.Says(one.Letter.Reason, store.ErrNoSaga) && triage.StepOf(one.Letter) != "":
+		return Words{"will run if its instance has started", "Its saga had no instance for it. If that has ended and is deleted, or will never start, a redrive fails again: see whether what it reports must be undone, and then drop the letter."}
 	case isOldCommand(one):
 		return Words{"will stay: too old to run", "Its compensation may have come, and been forgotten. Drop it. If its saga still waits for it, retry the saga."}
 	case sagaletter.Says(one.Letter.Reason, sagaletter.ErrContradicts):

@@ -36,6 +36,10 @@ var (
 // ErrOldCommand is that of a command which may have outlived the claim of its compensation. It fails so in every redrive.
 var ErrOldCommand = errors.New("the command is about as old as this consumer's Retention, and may have been undone")
 
+// ErrOldEvent is that of an event without an instance, if it is so old that one may have ended since, and been deleted. A redrive helps
+// only if the instance is still to start.
+var ErrOldEvent = errors.New("the event is older than the saga's Retention, so its instance may be deleted")
+
 // Says reports whether the reason of a letter has one of the errors of this package.
 func Says(reason string, err error) bool { return strings.Contains(reason, err.Error()) }
 

@@ -22,11 +22,6 @@ var knownFailures = []knownFailure{{
 	texts: []string{"a line of billing is booked twice", "a line of billing-2 is booked twice", "a line of mailer is booked twice"},
 	needs: "rekey backup restore",
 	story: "sleep 40m; rebuild billing; backup depot; rekey billing; restore payments",
-}, {
-	what:  "a deferred event whose saga was swept meanwhile becomes a letter that is forecast to run, and its redrive fails again",
-	texts: []string{"advice does not end deferred_long"},
-	needs: "layaway|transfer pay 240h|960h",
-	story: "away depot; checkout c1 layaway no-stock; pay c1; wait 20m; send o2; back all; pay c1; sleep 960h",
 }}
 
 // mendedStories have each shown a fault once. A test plays them in memory and on real servers.
@@ -87,6 +82,7 @@ var mendedStories = []string{
 	"rebuild billing; pause billing; send o1; sleep 120h; resume all",
 	"send o1 broken; fix all; sleep 240h; rebuild billing",
 	"deploy shop hold; send o1 broken; send o2; rebuild billing; sleep 240h",
+	"away depot; checkout c1 layaway no-stock; pay c1; wait 20m; send o2; back all; pay c1; sleep 960h",
 }
 
 func (k knownFailure) explains(s story, found fault) bool {
