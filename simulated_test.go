@@ -21,6 +21,8 @@ type simulation struct {
 	t      *testing.T
 	store  *memory.Store
 	broker *consumertest.Broker
+	// leased means that the service of booking calls a provider first.
+	leased bool
 }
 
 type simulated = oncebox.Service[*memory.Tx]
@@ -28,7 +30,7 @@ type simulated = oncebox.Service[*memory.Tx]
 var byAnn = repair.Order{Who: "ann", Why: "a test"}
 
 func simulate(t *testing.T) *simulation {
-	return &simulation{t, memory.New(), new(consumertest.Broker)}
+	return &simulation{t: t, store: memory.New(), broker: new(consumertest.Broker)}
 }
 
 func (m *simulation) service() *simulated {

@@ -81,11 +81,14 @@ func (c *Contract) Compare(now Start) (v Verdict) {
 // harmOfRestore says what a replay does across a change of keys, from which the IDs of events derive.
 func (s Start) harmOfRestore() string {
 	const harm = "events other IDs, which a receiver that goes by message ID or StableID takes for new ones"
-	if s.Restoring {
-		return "The restore that is under way replays those from between its backup and this change, and gives their " + harm +
-			". Those from just before the backup may take effect twice"
+	const underWay = "The restore that is under way replays those from between its backup and this change, and gives their " + harm
+	switch {
+	case !s.Restoring:
+		return "Take a backup once it runs, since a restore to before it gives " + harm
+	case s.Topic == "": // its subscriber is the program's own
+		return underWay + ". Those from before the backup take effect twice if you rewind its group that far"
 	}
-	return "Take a backup once it runs, since a restore to before it gives " + harm
+	return underWay + ". Those from around the backup wait for an operator"
 }
 
 // asSeenBy returns the deployments that a start must agree with. It leaves out the types of a canary that has ended without a

@@ -141,6 +141,25 @@ func (c *Contract) mayHaveHad(typ string, hasRun bool) bool {
 	return slices.Contains(c.Had, typ) || hasRun && c.Since.IsZero()
 }
 
+// OtherKeysUntil returns a time after which a backup has no claim that a deployment with these terms would miss, or zero if it has none at all.
+// alive is the last sign of life in the backup.
+func (c *Contract) OtherKeysUntil(terms Terms, alive time.Time) (until time.Time) {
+	for _, d := range c.Deployments {
+		alone := Contract{Deployments: []Deployment{d}}
+		if differ(d.Topic, terms.Topic) || alone.findsClaims(Start{Terms: terms}) == nil {
+			continue
+		}
+		last := alive
+		if (d.Stopped || !d.Runs()) && d.Seen.Before(alive) {
+			last = d.Seen
+		}
+		if !last.IsZero() && last.Add(upFor).After(until) {
+			until = last.Add(upFor)
+		}
+	}
+	return until
+}
+
 // RanUntil returns a time after which no process of the consumer has read a topic, by its signs of life. It is zero if a deployment
 // gives none.
 func (c *Contract) RanUntil(on Terms) (until time.Time) {

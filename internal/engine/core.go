@@ -156,6 +156,8 @@ type Service struct {
 	WasDropped func(rebuild.Unfinished) bool
 	// Skips points to the time before which messages are not for the consumer, or to zero. It is set before the first message.
 	Skips *time.Time
+	// OtherKeys points to the time up to which a restored store may have claims under other keys, or to zero. It is set as early.
+	OtherKeys *time.Time
 }
 
 // JoinService makes the consumer a part of a service. Call it before the consumer is added to a router.

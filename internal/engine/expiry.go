@@ -11,9 +11,9 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// preventRerun uses the broker's timestamps to detect new claims that may have existed and been swept. Their
-// verdict becomes Expired; observe mode only reports that. For an event of a group it also checks the
-// claim of the bare key.
+// preventRerun uses the broker's timestamps to detect new claims that may have existed and been swept, or
+// exist under another key. Their verdict becomes Expired; observe mode only reports that. For an event of a
+// group it also checks the claim of the bare key.
 //
 // Invariant: it runs after the claim. A sweeper records its cutoff before it deletes, so a delivery that
 // takes a deleted claim sees that cutoff.
@@ -28,23 +28,40 @@ func (c *Transactional) preventRerun(ctx context.Context, all []*delivery, tx st
 				continue
 			}
 		}
-		if !d.isNew || d.stamp.IsZero() || until == nil && !c.maybeForgotten(d) {
+		rekeyed := c.mayHaveOtherKey(d)
+		if !d.isNew || d.stamp.IsZero() || until == nil && !rekeyed && !c.maybeForgotten(d) {
 			continue
 		}
-		if until == nil {
+		if until == nil && !rekeyed {
 			said, err := c.readCutoff(tx.Context(ctx, d.number), d)
 			if err != nil {
 				return err
 			}
 			until = &said
 		}
-		if !c.before(d.stamp, *until) {
+		if !rekeyed && !c.before(d.stamp, *until) {
 			continue
 		}
 		d.verdict = dedup.Expired
 		c.overruleVerdict(ctx, d)
 	}
 	return nil
+}
+
+// mayHaveOtherKey reports whether the backup of a restored store may have the claim of a message under another key.
+func (c *Core) mayHaveOtherKey(d *delivery) bool {
+	until := c.service.OtherKeys
+	return until != nil && !d.stamp.IsZero() && c.before(d.stamp, *until)
+}
+
+var errOtherKey = errors.New("the restored backup has claims under other keys: it is unknown whether this is new")
+
+// expired returns the reason for the verdict Expired.
+func (c *Core) expired(d *delivery) error {
+	if !d.isCall() && c.mayHaveOtherKey(d) {
+		return errOtherKey
+	}
+	return ErrExpired
 }
 
 // forgotten reports whether an earlier record of the message may have been swept, or is distrusted. It always asks

@@ -122,7 +122,7 @@ func (l *Leased) mayHaveRun(ctx context.Context, e *leasedDelivery, o *owned) (b
 		if e.wasReleased(reason, " (released after the restore of "+doubt.Until.UTC().Format(time.RFC3339Nano)+")") {
 			return false, nil
 		}
-		if e.restored = reason; doubt.Outlived {
+		if e.restored = reason; doubt.Outlived || l.mayHaveOtherKey(e.delivery) { // either way, the books may have it
 			e.restored += parked.Swept
 		}
 		return true, nil

@@ -380,7 +380,7 @@ func (c *Transactional) endHeld(ctx context.Context, d *delivery) Outcome {
 	case dedup.FailedBefore:
 		return c.quarantine(ctx, d, dedup.ClassPermanent, ErrFailedBefore)
 	case dedup.Expired:
-		return c.quarantine(ctx, d, dedup.ClassExpired, ErrExpired)
+		return c.quarantine(ctx, d, dedup.ClassExpired, c.expired(d))
 	}
 	// A claim whose lease ran out belongs to a leased consumer of the same name.
 	return c.retryLater(ctx, d, d.event(EventBusy), fmt.Errorf("%w: verdict %s", ErrBusy, d.verdict))

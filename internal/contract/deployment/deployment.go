@@ -73,6 +73,8 @@ type Consumer struct {
 	Position horizon.Position
 	// Skips is the stored StartAt, or zero. It skips the messages that are stamped earlier, wherever they lie.
 	Skips time.Time
+	// OtherKeys is the time up to which a restored store may have its claims under other keys, or zero. SignAll sets it.
+	OtherKeys time.Time
 	// Gate and Lineage are for its subscriber and its engine. Gate is required.
 	Gate    *feedback.Gate
 	Lineage atomic.Pointer[rebuild.Lineage]

@@ -1,6 +1,7 @@
 package deployment
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -159,6 +160,25 @@ func (r *Deployment) moveBack(ctx context.Context, log horizon.Log, c *Consumer,
 		return nil
 	})
 	return err
+}
+
+// doubtOtherKeys sets OtherKeys. A replay begins before its backup was taken, and only claims tell which messages the backup has. After a
+// change of keys they can't.
+//
+// Invariant: it needs only what outlasts the restore, since a paused consumer may replay long after the end.
+func (c *Consumer) doubtOtherKeys(ctx context.Context, all contracts) {
+	state, _ := whole.Find(all.records) // Begin reports a damaged record
+	if !state.Replays() || c.Observes {
+		return
+	}
+	c.OtherKeys = all.of(c.Name).OtherKeysUntil(c.Terms, cmp.Or(state.From, state.Until))
+	if c.OtherKeys.After(state.Until) {
+		c.OtherKeys = state.Until
+	}
+	if state.Open && !c.OtherKeys.IsZero() && !c.OtherKeys.Before(state.From) {
+		c.Logger.WarnContext(ctx, "the backup may have claims under other keys, so replayed messages from around it become dead letters", "consumer", c.Name,
+			"until", c.OtherKeys.UTC().Format(time.RFC3339), "next", "look for the effect of each in your books before you let it run")
+	}
 }
 
 // tellReplayed says when a consumer has finished all that is older than the restore.

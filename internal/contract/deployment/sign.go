@@ -225,6 +225,7 @@ func (r *Deployment) SignAll(ctx context.Context) error {
 	}
 	for _, one := range r.Consumers {
 		one.began = s.began[one.Name]
+		one.doubtOtherKeys(ctx, s.contracts)
 		if d := one.Dispatcher; d != nil {
 			d.Follow(one.rules(one.began))
 			d.Remember(s.of(one.Name).Had)

@@ -17,12 +17,7 @@ type knownFailure struct {
 	story string
 }
 
-var knownFailures = []knownFailure{{
-	what:  "a restore to before a change of keys replays, under the new keys, what was handled just before the backup",
-	texts: []string{"a line of billing is booked twice", "a line of billing-2 is booked twice", "a line of mailer is booked twice"},
-	needs: "rekey backup restore",
-	story: "sleep 40m; rebuild billing; backup depot; rekey billing; restore payments",
-}}
+var knownFailures = []knownFailure{}
 
 // mendedStories have each shown a fault once. A test plays them in memory and on real servers.
 var mendedStories = []string{
@@ -83,6 +78,8 @@ var mendedStories = []string{
 	"send o1 broken; fix all; sleep 240h; rebuild billing",
 	"deploy shop hold; send o1 broken; send o2; rebuild billing; sleep 240h",
 	"away depot; checkout c1 layaway no-stock; pay c1; wait 20m; send o2; back all; pay c1; sleep 960h",
+	"sleep 40m; rebuild billing; backup depot; rekey billing; restore payments",
+	"send o1; backup shop; rekey billing; restore shop oldest",
 }
 
 func (k knownFailure) explains(s story, found fault) bool {

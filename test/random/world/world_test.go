@@ -243,6 +243,18 @@ func TestKnownFailures_StillFail(t *testing.T) {
 	}
 }
 
+func TestKnownFailure_ExplainsOnlyItsFaultsInStoriesWithItsWords(t *testing.T) {
+	known := knownFailure{texts: []string{"a line of billing"}, needs: "send backup|rekey"}
+	explains := func(text, found string) bool {
+		s, err := parse(text)
+		require.NoError(t, err)
+		return known.explains(s, fault{text: found})
+	}
+	require.True(t, explains("send o1; rekey billing", "a line of billing is booked twice"))
+	require.False(t, explains("send o1; rekey billing", "a line of mailer is booked twice"))
+	require.False(t, explains("send o1", "a line of billing is booked twice"))
+}
+
 func TestMendedStories_PassInMemoryAndOnRealServers(t *testing.T) {
 	sites := map[string]site.Open{"in memory": memory.Open}
 	if !testing.Short() {
