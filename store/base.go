@@ -114,7 +114,7 @@ type DeadLetter struct {
 	// Class is the class of the final failure.
 	Class dedup.Class
 	// Reason is the error's text, cut to [MaxReasonBytes]. It is for operators with access
-	// to the table; it is never logged.
+	// to the table; the log has only its first line, masked.
 	Reason string
 	// Attempts is how many runs failed.
 	Attempts int

@@ -79,3 +79,13 @@ type DeferredState struct {
 	First  dedup.ClaimID
 	HeldBy [16]byte
 }
+
+// DeferredLane is the first deferred message of an ordering key. The later ones wait for it.
+type DeferredLane struct {
+	// DeferredState is that of the message. Its claim is First, which is zero if no handler takes its type.
+	DeferredState
+	// Topic is the topic of its subscription. Type is as in [Forecast].
+	Topic, Type string
+	// Attempts counts its failed runs.
+	Attempts int
+}

@@ -28,6 +28,9 @@ type Forecasting interface {
 type Forecast struct {
 	// Letter is the current letter without metadata and payload, or the one passed in if Prospect is Gone.
 	Letter StoredLetter
+	// Type is the name that the message's headers give its type, as its producer has sent it, or empty. Like other metadata,
+	// it may hold anything.
+	Type string
 	// Prospect is what would happen.
 	Prospect Prospect
 	// Until is when the lease expires for InProgress, or the provider window for RunsWithSameKeys. It is zero

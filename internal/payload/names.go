@@ -47,6 +47,14 @@ func NamesIn(metadata map[string]string) (names []Name) {
 	return names
 }
 
+// TypeIn returns the first name of [NamesIn] as it was sent, or "".
+func TypeIn(metadata map[string]string) string {
+	if names := NamesIn(metadata); len(names) > 0 {
+		return names[0].Spellings[0]
+	}
+	return ""
+}
+
 // lengthsByInitial has a bit for the length of each of typeHeaders, under its first byte in lower case. It rules out most headers.
 var lengthsByInitial = func() (lengths [256]uint64) {
 	for _, known := range typeHeaders {

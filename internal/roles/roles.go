@@ -82,6 +82,7 @@ type Store struct {
 	Checker      Checker
 	StateReader  StateReader
 	LetterLister LetterLister
+	LaneLister   LaneLister
 	Housed       Housed
 	Restorable   Restorable
 	Waking       Waking
@@ -160,6 +161,7 @@ func Of(st any) *Store {
 	s.Checker, _ = st.(Checker)
 	s.StateReader, _ = st.(StateReader)
 	s.LetterLister, _ = st.(LetterLister)
+	s.LaneLister, _ = st.(LaneLister)
 	s.Housed, _ = st.(Housed)
 	s.Restorable, _ = st.(Restorable)
 	s.Waking, _ = st.(Waking)

@@ -29,6 +29,13 @@ type LetterLister interface {
 	ListLetters(ctx context.Context, which store.LetterQuery, limit int) ([]store.StoredLetter, error)
 }
 
+// LaneLister is a [store.DeferralReader] that lists deferred messages.
+type LaneLister interface {
+	// ListLanes returns up to limit (1 to 1000) lanes of a consumer, or of all if its name is empty. Those that are due
+	// soonest come first, and those that a dead letter holds come last.
+	ListLanes(ctx context.Context, consumer string, limit int) ([]store.DeferredLane, error)
+}
+
 // Housed is a store that can tell itself from a dump of itself.
 type Housed interface {
 	// Home returns up to three words: what a dump does not keep, the server's major version, and what only an upgrade of that may change.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/internal/rules"
 )
@@ -79,18 +80,53 @@ func (s yielding) FindDeferred(_ context.Context, claim dedup.ClaimID) (all []st
 	})
 	slices.SortFunc(found, func(a, b *deferred) int { return cmp.Compare(a.number, b.number) })
 	for _, one := range found[:min(len(found), 100)] {
-		first := s.flow.lanes[one.Lane][0]
-		state := store.DeferredState{
-			Consumer: one.Consumer.Name, At: one.At, Now: s.clock.now(), Taken: one.Lease != [16]byte{}, Redriven: one.Redriven,
-			First: first.ClaimID, HeldBy: first.letter,
-		}
-		state.Ahead, state.Behind = s.placeOf(one)
-		if one == first && one.letter == [16]byte{} {
-			state.Due = one.due
-		}
-		all = append(all, state)
+		all = append(all, s.stateOfDeferred(one))
 	}
 	return all, nil
+}
+
+// ListLanes returns the first deferred message of up to limit (1 to 1000) ordering keys: of a consumer, or of all if its name is empty.
+// Those that are due soonest come first, and those that a dead letter holds come last.
+func (s yielding) ListLanes(_ context.Context, consumer string, limit int) (all []store.DeferredLane, err error) {
+	if err := rules.CheckLimit("list deferred messages", limit); err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, lane := range slices.SortedFunc(maps.Values(s.flow.lanes), func(a, b []*deferred) int { return cmp.Compare(a[0].number, b[0].number) }) {
+		if first := lane[0]; consumer == "" || first.Consumer.Name == consumer {
+			all = append(all, store.DeferredLane{
+				DeferredState: s.stateOfDeferred(first), Topic: first.Topic, Type: payload.TypeIn(first.Metadata), Attempts: s.attemptsOf(first.ClaimID),
+			})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b store.DeferredLane) int {
+		if a.Due.IsZero() || b.Due.IsZero() {
+			return b.Due.Compare(a.Due)
+		}
+		return a.Due.Compare(b.Due)
+	})
+	return all[:min(len(all), limit)], nil
+}
+
+func (s *Store) attemptsOf(claim dedup.ClaimID) int {
+	if leased, ok := s.records[claim]; ok {
+		return leased.Attempts
+	}
+	return s.attempts[claim].runs
+}
+
+func (s *Store) stateOfDeferred(one *deferred) store.DeferredState {
+	first := s.flow.lanes[one.Lane][0]
+	state := store.DeferredState{
+		Consumer: one.Consumer.Name, At: one.At, Now: s.clock.now(), Taken: one.Lease != [16]byte{}, Redriven: one.Redriven,
+		First: first.ClaimID, HeldBy: first.letter,
+	}
+	state.Ahead, state.Behind = s.placeOf(one)
+	if one == first && one.letter == [16]byte{} {
+		state.Due = one.due
+	}
+	return state
 }
 
 // placeOf counts the earlier and the later messages of a message's lane, each up to [store.MaxCount].

@@ -12,6 +12,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/payload"
+	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/internal/rules"
 )
@@ -188,6 +190,54 @@ func (s *Store) FindDeferred(ctx context.Context, claim dedup.ClaimID) (all []st
 		return err
 	})
 	return all, err
+}
+
+// ListLanes returns the first deferred message of up to limit (1 to 1000) ordering keys: of a consumer, or of all if its name is empty.
+// Those that are due soonest come first, and those that a dead letter holds come last.
+func (s *Store) ListLanes(ctx context.Context, consumer string, limit int) (all []store.DeferredLane, err error) {
+	const doing = "list deferred messages"
+	if err := rules.CheckLimit(doing, limit); err != nil {
+		return nil, err
+	}
+	err = s.do(ctx, doing, func(ctx context.Context) error {
+		retried, holding := m{"consumer": m{"$gt": ""}, "due": m{"$gt": 0}}, m{"letter": exists}
+		if consumer != "" {
+			retried["consumer"], holding["consumer"] = consumer, consumer
+		}
+		docs, err := findAll[deferredDoc](ctx, s.c.deferred, retried, sorted("due").SetLimit(int64(limit)).SetProjection(m{"_id": 1}))
+		if left := limit - len(docs); left > 0 && err == nil {
+			var held []deferredDoc
+			held, err = findAll[deferredDoc](ctx, s.c.deferred, holding, options.Find().SetHint(by("letter")).SetLimit(int64(left)).SetProjection(m{"_id": 1}))
+			docs = append(docs, held...)
+		}
+		all = nil
+		for i := 0; i < len(docs) && err == nil; i++ {
+			var whole *deferredDoc
+			if whole, err = findOne[deferredDoc](ctx, s.c.deferred, m{"_id": docs[i].ID}, options.FindOne()); whole != nil { // it may have run since
+				all = append(all, store.DeferredLane{})
+				all[len(all)-1], err = s.laneOf(ctx, *whole)
+			}
+		}
+		return err
+	})
+	return all, err
+}
+
+func (s *Store) laneOf(ctx context.Context, first deferredDoc) (lane store.DeferredLane, err error) {
+	metadata, _, _ := s.reveal(seal.Deferred(first.ID), first.Content) // what can't be read, or is in parts, names no type
+	lane.Topic, lane.Type = string(first.Topic), payload.TypeIn(metadata)
+	if lane.DeferredState, err = s.deferredState(ctx, first); err != nil {
+		return lane, err
+	}
+	for _, counts := range []*mongo.Collection{s.c.attempts, s.c.records} {
+		found, err := findOne[attemptDoc](ctx, counts, m{"_id": first.Claim}, options.FindOne().SetProjection(m{"attempts": 1}))
+		if err != nil {
+			return lane, err
+		} else if found != nil {
+			lane.Attempts = found.Attempts
+		}
+	}
+	return lane, nil
 }
 
 func (s *Store) deferredState(ctx context.Context, one deferredDoc) (state store.DeferredState, err error) {

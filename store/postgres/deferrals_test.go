@@ -217,6 +217,8 @@ func flowing(t *testing.T, st cast) {
 	must(st.operator.RetryDeferred(ctx, store.DeferralOrder{Consumer: "billing", Who: "ann", Why: "test"}))
 	require.ErrorIs(t, st.operator.RetireJob(ctx, "billing", "ann", "test"), store.ErrNoJob)
 	must(st.reader.FindDeferred(ctx, heldLane.Message(1).ClaimID))
+	must(st.reader.ListLanes(ctx, "", 10))
+	must(st.ListLanes(ctx, "billing", 10)) // for its console
 	require.True(t, forecastOfLetter(t, st.reader, redriven).Direct)
 	must(st.Redrive(ctx, store.RedriveOrder{LetterOrder: order(redriven)}))
 	must(st.Redrive(ctx, store.RedriveOrder{LetterOrder: order(buryFromNATS(t, st, "free", 1))}))

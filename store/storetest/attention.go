@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -38,6 +39,7 @@ func showingDeferrals() []fact {
 				require.Equal(t, 1, count)
 			}
 		}},
+		{"lanes are listed by their next try, and held ones last", withUnits | withDeferring | withLanes, listsLanes},
 		{"a retry makes only the first of a waiting lane due", withDeferring | withDeferralOperator, retriesDeferred},
 	}
 }
@@ -80,6 +82,40 @@ func countsDeferrals(t *testing.T, b bench) {
 	require.EqualValues(t, 1, second.Ahead)
 	require.Equal(t, claimOf(t, "1").ID, second.First)
 	require.Zero(t, second.Due)
+}
+
+// laneLister is what `oncebox deferred list` needs.
+type laneLister interface {
+	ListLanes(ctx context.Context, consumer string, limit int) ([]store.DeferredLane, error)
+}
+
+func listsLanes(t *testing.T, b bench) {
+	ctx, lister := t.Context(), inInbox[laneLister](b)
+	order := b.buryInLane("held", "a")
+	b.putAside("late", "b", day)
+	b.putAside("behind", "b", 0)
+	soon := deferredOf(t, "soon", "c")
+	soon.Metadata = map[string]string{"ce_type": "OrderPlaced"}
+	for range 2 {
+		_, err := b.Inbox.Fail(ctx, store.Failure{Claim: claimOf(t, "soon"), Class: dedup.ClassTransient, MaxAttempts: 5, Letter: store.DeadLetter{Consumer: billing, ClaimID: soon.ClaimID}})
+		require.NoError(t, err)
+	}
+	_, err := b.deferring().Defer(ctx, soon, time.Hour)
+	require.NoError(t, err)
+	all, err := lister.ListLanes(ctx, "", 10)
+	require.NoError(t, err)
+	require.Len(t, all, 3)
+	require.Equal(t, []any{soon.ClaimID, billing.Name, soon.Topic, "OrderPlaced", 2}, []any{all[0].First, all[0].Consumer, all[0].Topic, all[0].Type, all[0].Attempts})
+	require.Equal(t, time.Hour, all[0].Due.Sub(all[0].Now).Round(time.Hour))
+	require.Equal(t, []any{claimOf(t, "late").ID, int64(1)}, []any{all[1].First, all[1].Behind})
+	require.Equal(t, order.Letter, all[2].HeldBy)
+	for consumer, want := range map[string]int{billing.Name: 1, shipping.Name: 0} {
+		some, err := lister.ListLanes(ctx, consumer, 1)
+		require.NoError(t, err)
+		require.Len(t, some, want)
+	}
+	_, err = lister.ListLanes(ctx, "", 1001)
+	require.Error(t, err)
 }
 
 func retriesDeferred(t *testing.T, b bench) {

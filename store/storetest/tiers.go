@@ -271,6 +271,7 @@ const (
 	withAdvising
 	withFinishing
 	withWatchful
+	withLanes
 )
 
 // fields tells the author of a backend how to supply each role.
@@ -295,7 +296,7 @@ var fields = map[roles]string{
 	withJobRetiring: "store.Retiring in Inbox", withParkedCounter: "store.ParkedCounter in Inbox", withSagaTimers: "store.SagaTimers in Inbox",
 	withIdling: "store.Idling in Inbox", withListening: "store.Listening in Inbox", withLimited: "store.Limited in Inbox",
 	withBounded: "store.Bounded in Inbox", withAdvising: "store.Advising in Inbox", withFinishing: "store.Finishing in its units",
-	withWatchful: "store.Watchful in its units",
+	withWatchful: "store.Watchful in its units", withLanes: "the method ListLanes in Inbox",
 }
 
 func (r roles) String() string {
@@ -335,7 +336,7 @@ func rolesOf(t *testing.T, b Backend) (has roles) {
 		withJobRetiring: is[store.Retiring](b.Inbox), withParkedCounter: is[store.ParkedCounter](b.Inbox), withSagaTimers: is[store.SagaTimers](b.Inbox),
 		withIdling: is[store.Idling](b.Inbox), withListening: is[store.Listening](b.Inbox), withLimited: is[store.Limited](b.Inbox),
 		withBounded: is[store.Bounded](b.Inbox), withAdvising: is[store.Advising](b.Inbox), withFinishing: is[store.Finishing](unit),
-		withWatchful: is[store.Watchful](unit),
+		withWatchful: is[store.Watchful](unit), withLanes: is[laneLister](b.Inbox),
 	} {
 		if set {
 			has |= role

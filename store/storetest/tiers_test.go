@@ -33,7 +33,7 @@ func only(has roles) (b Backend) {
 	}
 	switch {
 	case has&(withBatches|withDistrusting|withAppender|withForgetting|withDeferring|withVersioned|withMarking|withDrops|withContracts|withStaleness|withRetiring|withLifecycle|
-		withDeferralOperator|withReportFinder|withJobRetiring|withParkedCounter|withSagaTimers|withLimited|withDeferralReader|withErasing|withAuditing|withIdling) != 0:
+		withDeferralOperator|withReportFinder|withJobRetiring|withParkedCounter|withSagaTimers|withLimited|withDeferralReader|withErasing|withAuditing|withIdling|withLanes) != 0:
 		b.Inbox = st
 	case has&withUnits != 0:
 		b.Inbox = struct{ store.Inbox }{st}

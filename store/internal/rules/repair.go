@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -45,7 +46,7 @@ func MayRedrive(order store.RedriveOrder, letter store.StoredLetter, known store
 // would publish, and refusal why it can't be sent.
 func Foresee(forecast *store.Forecast, letter store.StoredLetter, message store.Message, refusal error) {
 	forecast.Letter.Metadata, forecast.Letter.Payload, forecast.Letter.Unreadable = nil, nil, letter.Unreadable
-	forecast.FailedBefore = headers.FailedBefore(letter.Metadata, letter.MessageID)
+	forecast.Type, forecast.FailedBefore = payload.TypeIn(letter.Metadata), headers.FailedBefore(letter.Metadata, letter.MessageID)
 	if forecast.Topic, forecast.Kept = message.Topic, message.Delay; forecast.Direct {
 		forecast.Topic, forecast.Kept = letter.Topic, 0
 	}

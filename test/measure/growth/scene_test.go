@@ -206,6 +206,7 @@ func (s scene) deferrals(ctx context.Context) {
 	must(s.st.TendDeferred(ctx, retrier, 0, 100))
 	must(s.st.TendDeferred(ctx, store.Retrier{Consumer: quiet, Topic: retrier.Topic}, 0, 100))
 	must(s.st.FindDeferred(ctx, message.ClaimID))
+	must(s.st.ListLanes(ctx, "", 50))
 	for _, dry := range []bool{true, false} {
 		must(s.st.RetryDeferred(ctx, store.DeferralOrder{Consumer: billing.Name, ClaimID: message.ClaimID, Who: who, Why: why, Dry: dry}))
 		must(s.st.RetryDeferred(ctx, store.DeferralOrder{Consumer: quiet.Name, Who: who, Why: why, Dry: dry}))

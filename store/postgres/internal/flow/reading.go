@@ -2,11 +2,14 @@ package flow
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/payload"
+	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
@@ -32,16 +35,18 @@ func (s *Store) read(ctx context.Context, doing string, query db.Call) error {
 	return db.Unanswered(doing, err)
 }
 
-// listDeferrals reads at most $1 rows for each count. It jumps from one source to the next in their index, since a source
-// may never have had a retrier.
-const listDeferrals = `
+// withSources jumps from one source to the next in their index, since a source may never have had a retrier.
+const withSources = `
 WITH RECURSIVE sources (id) AS (
   (SELECT source FROM oncebox.inbox_deferred WHERE due IS NOT NULL ORDER BY source LIMIT 1)
   UNION ALL
   SELECT (SELECT source FROM oncebox.inbox_deferred WHERE due IS NOT NULL AND source > sources.id ORDER BY source LIMIT 1)
   FROM sources
   WHERE id IS NOT NULL
-), retried AS (
+)`
+
+// listDeferrals reads at most $1 rows for each count.
+const listDeferrals = withSources + `, retried AS (
   SELECT first.consumer, count(*) AS lanes, min(first.at) AS at, (array_agg(first.claim_id ORDER BY first.at))[1] AS claim_id,
          min(first.due) AS due, min(greatest(first.due, retrier.at)) AS unretried
   FROM sources
@@ -120,6 +125,63 @@ func (s *Store) FindDeferred(ctx context.Context, claim dedup.ClaimID) (all []st
 		return err
 	}, db.UUIDOf(claim), store.MaxCount))
 	return all, err
+}
+
+// listLanes reads at most $1 rows of each source, and $2 that hold a lane. Only an encrypted payload is read, which has the
+// metadata too, and only if it can be decrypted ($4).
+const listLanes = withSources + `, firsts AS (
+  SELECT first.*
+  FROM (
+    SELECT retried.*
+    FROM sources
+    CROSS JOIN LATERAL (
+      SELECT id, n, consumer, due FROM oncebox.inbox_deferred WHERE source = sources.id AND due IS NOT NULL ORDER BY due LIMIT $1::bigint
+    ) AS retried
+    UNION ALL
+    (SELECT id, n, consumer, due FROM oncebox.inbox_deferred WHERE letter IS NOT NULL ORDER BY letter LIMIT $2::bigint)
+  ) AS first
+  WHERE $3::text = '' OR first.consumer IN (SELECT id FROM oncebox.consumer WHERE name = $3::text)
+  ORDER BY first.due, first.n
+  LIMIT $1::bigint
+)
+SELECT deferred.id, consumer.name, deferred.at, oncebox.clock(), deferred.due, deferred.lease IS NOT NULL, deferred.redriven,
+       deferred.claim_id, deferred.letter, deferred.topic, deferred.metadata::text,
+       CASE WHEN $4::boolean AND jsonb_typeof(deferred.metadata) <> 'object' THEN deferred.payload ELSE '' END,
+       coalesce((SELECT attempts FROM oncebox.inbox_attempt WHERE claim_id = deferred.claim_id),
+                (SELECT attempts FROM oncebox.idempotency_store WHERE claim_id = deferred.claim_id), 0),` + countBehind + `
+FROM firsts
+CROSS JOIN LATERAL (SELECT * FROM oncebox.inbox_deferred WHERE id = firsts.id OFFSET 0) AS deferred
+JOIN oncebox.consumer ON consumer.id = deferred.consumer
+ORDER BY deferred.due, deferred.n`
+
+// ListLanes returns the first deferred message of up to limit (1 to 1000) ordering keys: of a consumer, or of all if its name is empty.
+// Those that are due soonest come first. Those that a dead letter holds come last, from among [store.MaxCount] of all consumers.
+func (s *Store) ListLanes(ctx context.Context, consumer string, limit int) (all []store.DeferredLane, err error) {
+	const doing = "list deferred messages"
+	if limit < 1 || limit > db.MaxListed {
+		return nil, fmt.Errorf("%s: limit: %d is not from 1 to %d", doing, limit, db.MaxListed)
+	}
+	err = s.read(ctx, doing, s.call(listLanes, func(scan func(...any) error) error {
+		one, err := s.scanLane(scan)
+		all = append(all, one)
+		return err
+	}, limit, store.MaxCount, consumer, s.db.Keys != nil))
+	return all, err
+}
+
+func (s *Store) scanLane(scan func(...any) error) (one store.DeferredLane, err error) {
+	var id, claim, letter pgtype.UUID
+	var due *time.Time
+	var stored string
+	var sealed []byte
+	err = scan(&id, &one.Consumer, &one.At, &one.Now, &due, &one.Taken, &one.Redriven, &claim, &letter, &one.Topic, &stored, &sealed, &one.Attempts, &one.Behind)
+	if err != nil {
+		return one, err
+	}
+	metadata, _, _ := s.db.OpenContent(seal.Deferred(id.Bytes), stored, sealed) // what can't be read names no type
+	one.Due, one.First, one.HeldBy, one.Type = db.OrZero(due), claim.Bytes, letter.Bytes, payload.TypeIn(metadata)
+	one.Topic, err = db.DecodeText(one.Topic)
+	return one, err
 }
 
 // Routes is [RouteOf] for the letters of a forecast. The zero Routes has none.
