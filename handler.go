@@ -273,7 +273,7 @@ func (c *core) settingsOf(name string, recovery *consumer.Recovery) (*Settings, 
 	settings.sameGroup = settings.Group == "" && c.db.pool != nil && namespace.Of(c.db.pool).Name != ""
 	settings.Group = cmp.Or(settings.Group, name)
 	settings.Logger, settings.Tracer = cmp.Or(settings.Logger, c.config.Logger), cmp.Or(settings.Tracer, c.config.Tracer)
-	settings.OnEvent = both(c.monitor.consumer, settings.OnEvent)
+	settings.OnEvent = both(c.monitor.ofConsumer(name), settings.OnEvent)
 	var wrong []error
 	if settings.Name != name {
 		wrong = append(wrong, errors.New("Name: Configure must not change it"))

@@ -16,11 +16,13 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/httpguard"
 	"github.com/oncebox/oncebox/consumer/webhook"
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/health"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/text/mistake"
+	"github.com/oncebox/oncebox/internal/traffic"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/metrics"
 	"github.com/oncebox/oncebox/outbox"
@@ -46,6 +48,8 @@ type monitor struct {
 	roles *roles.Store
 	// expect makes the counters of consumers exist; nil without metrics.
 	expect func(consumers ...string)
+	// traffic counts for the console of any process, so it does not depend on the metrics.
+	traffic *traffic.Counter
 
 	// The hooks of the metrics; nil without them.
 	consumer func(context.Context, consumer.Event)
@@ -58,8 +62,40 @@ type monitor struct {
 
 // newMonitor returns a monitor even with an error.
 func newMonitor(db database, config Config) (*monitor, error) {
-	m := &monitor{mux: http.NewServeMux(), roles: roles.Of(db.store)}
+	m := &monitor{mux: http.NewServeMux(), roles: roles.Of(db.store), traffic: traffic.NewCounter()}
 	return m, errors.Join(mistake.Within("Registry", m.addMetrics(db, config)), m.addProbes(db, config), m.addConsole(db, config))
+}
+
+// ofConsumer returns the hook that counts the deliveries of a consumer, for the metrics and the console.
+func (m *monitor) ofConsumer(name string) func(context.Context, consumer.Event) {
+	tally := m.traffic.Of(name)
+	return both(m.consumer, func(_ context.Context, event consumer.Event) {
+		switch event.Kind {
+		case consumer.EventClaimed, consumer.EventReconciled:
+			tally.Add(traffic.Counts{Handled: 1})
+		case consumer.EventDuplicate:
+			tally.Add(traffic.Counts{Duplicates: 1})
+		case consumer.EventFailed, consumer.EventDead, consumer.EventUnavailable, consumer.EventAbandoned, consumer.EventLeaseLost:
+			if event.Class != dedup.ClassCanceled { // its process is stopping
+				tally.Add(traffic.Counts{Failed: 1})
+			}
+		default: // it waits, or is not meant to run
+		}
+	})
+}
+
+// ofRelay is ofConsumer for the relay.
+func (m *monitor) ofRelay() func(context.Context, outbox.Event) {
+	tally := m.traffic.Of(traffic.Outbox)
+	return both(m.outbox, func(_ context.Context, event outbox.Event) {
+		switch event.Kind {
+		case outbox.EventPublished:
+			tally.Add(traffic.Counts{Handled: int64(event.Count)})
+		case outbox.EventParked:
+			tally.Add(traffic.Counts{Failed: int64(event.Count)})
+		default: // it is about no message, or about one that was parked before
+		}
+	})
 }
 
 func (m *monitor) addMetrics(db database, config Config) error {

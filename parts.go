@@ -54,7 +54,7 @@ func (s *Service[Tx]) Webhook(config webhook.Config) http.Handler {
 	var endpoint http.Handler = http.HandlerFunc(misconfigured)
 	s.add(func() error {
 		config.Logger, config.Tracer = cmp.Or(config.Logger, s.config.Logger), cmp.Or(config.Tracer, s.config.Tracer)
-		config.OnEvent, config.OnAnswer = both(s.monitor.consumer, config.OnEvent), both(s.monitor.webhook, config.OnAnswer)
+		config.OnEvent, config.OnAnswer = both(s.monitor.ofConsumer(config.Name), config.OnEvent), both(s.monitor.webhook, config.OnAnswer)
 		s.others = append(s.others, part{config.Name, "webhook"})
 		st, can := s.db.store.(webhook.Store)
 		if !can {
@@ -98,7 +98,7 @@ func (s *Service[Tx]) addGuard(what string, open func(consumer.LeasedStore, http
 	var guarded http.Handler = http.HandlerFunc(misconfigured)
 	s.add(func() error {
 		config.Logger, config.Tracer = cmp.Or(config.Logger, s.config.Logger), cmp.Or(config.Tracer, s.config.Tracer)
-		config.OnEvent, config.OnAnswer = both(s.monitor.consumer, config.OnEvent), both(s.monitor.request, config.OnAnswer)
+		config.OnEvent, config.OnAnswer = both(s.monitor.ofConsumer(config.Name), config.OnEvent), both(s.monitor.request, config.OnAnswer)
 		s.others = append(s.others, part{config.Name, "http"})
 		if what == "endpoint" {
 			s.levels[config.Name] = config.Isolation

@@ -1,6 +1,7 @@
 package oncebox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -94,7 +95,7 @@ type run struct {
 	unpublished error // why it can't publish; see mayOnlyRead
 }
 
-// all runs the parts. The relay stops after those that publish, and the sweeper after the relay.
+// all runs the parts. The relay stops after those that publish, and the sweeper and the counting after the relay.
 func (r *run) all(ctx context.Context, stopReading func()) error {
 	inner := func(ctx context.Context) error { return r.work(ctx, stopReading) }
 	outer, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -103,6 +104,10 @@ func (r *run) all(ctx context.Context, stopReading func()) error {
 	if r.sweeper != nil {
 		parts.Go(func() error { return r.sweeper.Run(outer) })
 	}
+	parts.Go(func() error {
+		r.monitor.traffic.Keep(outer, cmp.Or(r.contracts.Apart, r.db.roles), r.config.Logger)
+		return nil
+	})
 	parts.Go(func() error {
 		defer stop()
 		if r.relay == nil {

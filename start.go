@@ -12,7 +12,6 @@ import (
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/destination"
-	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/reach"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/outbox"
@@ -228,10 +227,6 @@ func (r *run) keepLonger(ctx context.Context, config *consumer.Config, topic str
 		config.Horizon = keeps
 	}
 	outlast(config)
-	if keeps >= config.Retention {
-		config.Logger.InfoContext(ctx, "claims are kept for a limited time; if older messages are ever replayed, they become dead letters",
-			"consumer", config.Name, "retention", config.Retention.String(), "topic", topic, "keeps", horizon.Text(keeps))
-	}
 	return nil
 }
 
@@ -248,7 +243,7 @@ func (r *run) newRelay(ctx context.Context) error {
 	}
 	config := r.config.Relay
 	config.Logger, config.Tracer = cmp.Or(config.Logger, r.config.Logger), cmp.Or(config.Tracer, r.config.Tracer)
-	config.OnEvent = both(r.monitor.outbox, config.OnEvent)
+	config.OnEvent = both(r.monitor.ofRelay(), config.OnEvent)
 	r.relay, err = outbox.NewRelay(st, sink, config)
 	return err
 }

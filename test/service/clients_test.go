@@ -150,13 +150,12 @@ func TestService_KeepsClaimsLongerThanTheBrokerKeepsMessages(t *testing.T) {
 		on                 func(b *bed, topic string) broker.Broker
 		declared           time.Duration
 		horizon, retention time.Duration
-		told               bool
 	}{
-		"Kafka, 30 days":           {onKafka(map[string]*string{"retention.ms": new("2592000000"), "segment.ms": new("86400000")}), 0, 31 * day, 32 * day, false},
-		"Kafka, compacted":         {onKafka(map[string]*string{"cleanup.policy": new("compact")}), 0, 0, 7 * day, true},
-		"NATS, 20 days":            {onNATS(20 * day), 0, 20 * day, 21 * day, false},
-		"NATS, an hour":            {onNATS(time.Hour), 0, time.Hour, 7 * day, false},
-		"NATS, no limit, declared": {onNATS(0), 9 * day, 9 * day, 10 * day, true},
+		"Kafka, 30 days":           {onKafka(map[string]*string{"retention.ms": new("2592000000"), "segment.ms": new("86400000")}), 0, 31 * day, 32 * day},
+		"Kafka, compacted":         {onKafka(map[string]*string{"cleanup.policy": new("compact")}), 0, 0, 7 * day},
+		"NATS, 20 days":            {onNATS(20 * day), 0, 20 * day, 21 * day},
+		"NATS, an hour":            {onNATS(time.Hour), 0, time.Hour, 7 * day},
+		"NATS, no limit, declared": {onNATS(0), 9 * day, 9 * day, 10 * day},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := setup(t)
@@ -170,7 +169,7 @@ func TestService_KeepsClaimsLongerThanTheBrokerKeepsMessages(t *testing.T) {
 			report := s.lastReport()
 			require.Equal(t, c.horizon, report.Settings.Horizon)
 			require.Equal(t, c.retention, report.Consumer.Retention)
-			require.Equal(t, c.told, strings.Contains(b.log.String(), "claims are kept for a limited time"))
+			require.NotContains(t, b.log.String(), "claims are kept", "that is for the doctor to say")
 		})
 	}
 }

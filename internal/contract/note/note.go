@@ -31,6 +31,8 @@ const (
 	Outbox = " outbox"
 	// Scheduled is the last scheduled call of a function; see package destination.
 	Scheduled = " scheduled"
+	// Traffic is what the services have handled in the last hour; see package traffic.
+	Traffic = " traffic"
 	// Outset is followed by a consumer's name, and says where that consumer began; see package deployment.
 	Outset = " outset "
 	// Standing is followed by a consumer's name, and says where that consumer stands; see package standing.
@@ -45,6 +47,7 @@ var subjects = map[string]string{
 	Lifecycle:  "which consumers are paused",
 	Outbox:     "the outbox's broker",
 	Scheduled:  "the last scheduled call",
+	Traffic:    "the last hour's traffic",
 }
 
 // Consumers returns the contracts of consumers, sorted by name, and no record. It returns none if from is nil. The errors
