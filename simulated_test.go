@@ -3,6 +3,8 @@ package oncebox_test
 import (
 	"context"
 	"log/slog"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -21,8 +23,27 @@ type simulation struct {
 	t      *testing.T
 	store  *memory.Store
 	broker *consumertest.Broker
+	log    lockedText
 	// leased means that the service of booking calls a provider first.
 	leased bool
+}
+
+// lockedText is a log that is safe for concurrent use.
+type lockedText struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *lockedText) Write(line []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(line)
+}
+
+func (l *lockedText) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
 }
 
 type simulated = oncebox.Service[*memory.Tx]
@@ -35,7 +56,7 @@ func simulate(t *testing.T) *simulation {
 
 func (m *simulation) service() *simulated {
 	return oncebox.New(oncebox.On(memory.Backend{Store: m.store}),
-		oncebox.Config{Broker: m.broker, NoSignals: true, NoMetrics: true, Logger: slog.New(slog.DiscardHandler)})
+		oncebox.Config{Broker: m.broker, NoSignals: true, NoMetrics: true, Logger: slog.New(slog.NewTextHandler(&m.log, nil))})
 }
 
 // run returns when the service has run for a time, and has stopped.

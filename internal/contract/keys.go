@@ -126,6 +126,15 @@ func (t Terms) FullNames() map[string][]string {
 
 var quotedPath = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 
+// PathsIn returns the paths of the tagged fields that a text of [Terms].Keys or a [Source] lists, in their order.
+func PathsIn(text string) (paths []string) {
+	for _, quoted := range quotedPath.FindAllString(text, -1) {
+		path, _ := strconv.Unquote(quoted) // it was written so
+		paths = append(paths, path)
+	}
+	return paths
+}
+
 // Spellings returns the paths under which the consumer has known the tagged fields of a type, by the paths that a start would
 // give them. It has only those that differ. A start that has run before keeps its own.
 func (c *Contract) Spellings(now Terms, name string, plan *payload.Plan) map[string]string {
@@ -134,8 +143,7 @@ func (c *Contract) Spellings(now Terms, name string, plan *payload.Plan) map[str
 		return nil
 	}
 	stored, typ := make(map[string]string), then.Types[name]
-	for _, quoted := range quotedPath.FindAllString(strings.Join([]string{then.Keys[name], typ.Same.From, typ.Order.From, typ.Version.From}, " "), -1) {
-		path, _ := strconv.Unquote(quoted) // it was written so
+	for _, path := range PathsIn(strings.Join([]string{then.Keys[name], typ.Same.From, typ.Order.From, typ.Version.From}, " ")) {
 		if own := plan.StoredPath(path); own != path {
 			stored[own] = path
 		}

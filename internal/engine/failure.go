@@ -90,7 +90,7 @@ func (c *Transactional) recordFailure(ctx context.Context, d *delivery, event Ev
 	if settled.Buried {
 		d.created = true
 		event.Kind, event.Class = EventDead, event.Class.After(settled.Attempts, c.config.MaxAttempts)
-		c.logDeadLetter(ctx, d, event)
+		c.logDeadLetter(ctx, d, event, err)
 		return c.ack(ctx, d, ackDeadLetter, event)
 	}
 	if settled.Held != nil && settled.Held.Record.Status == dedup.Completed && endedItself(err) { // the claim may stand for half an effect
@@ -140,7 +140,7 @@ func (c *Core) quarantine(ctx context.Context, d *delivery, class dedup.Class, r
 		event.Kind, event.Class = EventUnavailable, c.classOf(err)
 		return c.retryLater(ctx, d, event, errors.Join(reason, err))
 	}
-	c.logDeadLetter(ctx, d, event)
+	c.logDeadLetter(ctx, d, event, reason)
 	return c.ack(ctx, d, ackDeadLetter, event)
 }
 

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +14,8 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/stored/parked"
+	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/store"
 )
@@ -46,15 +50,24 @@ func (v *voice) tells(letter [16]byte, verdict dedup.Verdict) bool {
 	return true
 }
 
-// logDeadLetter reports a message that was dead-lettered, with the command that shows it. The reason is not
-// logged: it may hold data.
-func (c *Core) logDeadLetter(ctx context.Context, d *delivery, event Event) {
+// logDeadLetter reports a message that was dead-lettered, with the command that shows it. The reason may hold data, so it is masked.
+func (c *Core) logDeadLetter(ctx context.Context, d *delivery, event Event, reason error) {
 	id := d.letter.ID()
 	if !c.voice.tells(id, event.Verdict) {
 		return
 	}
 	letter := dedup.ClaimID(id).String() // which has the form of a UUID, too
-	c.logEnd(ctx, d, "message is dead-lettered", event, []any{"letter", letter}, "dead", "show", letter)
+	about := []any{"letter", letter}
+	if typed := d.id.Typed; typed != nil && len(typed.TypeNames()) > 0 {
+		about = append(about, "type", typed.TypeNames()[0])
+	}
+	c.logEnd(ctx, d, "message is dead-lettered", event, append(about, "cause", d.causeOf(reason, event.Class)), "dead", "show", letter)
+}
+
+// causeOf returns the reason of a letter as the console shows it. A log has more readers, so it gets no word of the message either.
+func (d *delivery) causeOf(reason error, class dedup.Class) string {
+	texts := append(slices.Collect(maps.Values(d.letter.Metadata)), d.key.ID, d.key.Scope, string(d.letter.Payload))
+	return mask.Without(parked.Plainly(parked.Pattern(reason.Error(), class == dedup.ClassInvalidKey)), texts...)
 }
 
 // logAbandoned reports a message that was acked although it is unknown whether it has taken effect.

@@ -162,7 +162,7 @@ func (l *Leased) bury(ctx context.Context, e *leasedDelivery, o *owned, event Ev
 		return nacked(err)
 	}
 	event.Kind = EventDead
-	l.logDeadLetter(ctx, e.delivery, event)
+	l.logDeadLetter(ctx, e.delivery, event, err)
 	if cause, ok := strings.CutPrefix(err.Error(), parked.Unbooked); ok {
 		facts := append([]any{"claim", e.claim.ID.String(), "cause", mask.Pattern(cause)}, l.roles.Next("dead", "causes")...)
 		l.LogFault(ctx, slog.LevelError, "payment or other call went through, and is not booked", facts...)

@@ -18,8 +18,8 @@ import (
 // A stricter rule is for new consumers, and for programs that ask for it. This file has the lenient rules, which are those of
 // release a31056e4. Package deployment finds out which rules a consumer has.
 
-// ifLenient ends an error that the lenient rules don't have.
-const ifLenient = "; for the rules of release a31056e4, Configure Reading: oncebox.Lenient"
+// ifLenient ends an error that the lenient rules don't have. Package triage knows its text.
+const ifLenient = "; Reading: oncebox.Lenient lets it pass"
 
 // Follow makes the dispatcher apply a set of rules. It must not have had a message.
 func (d *Dispatcher) Follow(rules contract.Reading) {

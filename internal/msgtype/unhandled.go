@@ -81,7 +81,7 @@ func unhandled(names []payload.Name) *engine.UnhandledError {
 		parts[i] = name.Spellings[0]
 	}
 	return &engine.UnhandledError{
-		Reason: fmt.Sprintf("type %s has no handler: add one, Describe a type with this among its Aliases, or Configure it in Ignore; then redrive"+ifLenient, allShown(names)),
+		Reason: fmt.Sprintf("type %s has no handler: add one, Describe a type with this among its Aliases, or Configure it in Ignore; then redrive", allShown(names)),
 		Type:   dedup.JoinParts(parts...),
 	}
 }

@@ -28,7 +28,7 @@ func (a ShowClaim) Find(ctx context.Context, st *roles.Store) (store.FoundClaim,
 	if _, err := st.Repairs.FindRecord(ctx, a.Claim); err == nil {
 		return claim, refusedWith(remarkf("claim %s is one of the leased path; see `%v`", a.Claim, ShowRecord(a)))
 	}
-	return claim, fmt.Errorf("claim %s: %w: it was never handled, or it was forgotten", a.Claim, store.ErrNoClaim)
+	return claim, fmt.Errorf("claim %s: %w: it is not handled, or is forgotten; see `%s`", a.Claim, store.ErrNoClaim, Line(Inspect{ViewStory, a.Claim.String()}))
 }
 
 // ForgetClaim deletes the claim of a transactional consumer, so that the next delivery repeats the effect.

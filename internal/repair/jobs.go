@@ -124,7 +124,7 @@ func (a RunJob) run(ctx context.Context, st *roles.Store, dry bool) (JobAsked, e
 	}
 	err = run.ask(ctx, found, a.Order)
 	if errors.Is(err, store.ErrNoRights) {
-		err = fmt.Errorf("%w; a role from release e0af4f26 or earlier needs `oncebox migrate grants --for operator` again", err)
+		err = fmt.Errorf("%w; a role that got its rights before an upgrade needs `oncebox migrate grants --for operator` again", err)
 	}
 	return asked, err
 }

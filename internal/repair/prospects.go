@@ -86,8 +86,27 @@ func LetterActions(st *roles.Store, one store.Forecast, which Letters) []LetterA
 	return []LetterAction{drop}
 }
 
-// LetterText words the advice of [ForLetter]. The command comes last, for easy copying, and suggests a reason.
-func LetterText(advice Advice) string {
+// flawWords say what is wrong with a message that could not be read, what makes its redrive run, and the reason for that.
+var flawWords = map[triage.Flaw]struct{ is, remedy, why string }{
+	triage.NoHandler: {"The consumer had no handler for its type.",
+		"deploy a handler or an alias for the type, or put the type in Ignore if it is not for this consumer", "type is known now"},
+	triage.UnclearType: {"The consumer could not tell its type.",
+		"have the producer send it again with its type, and drop this one; or deploy a TypeOf or an alias that tells the type", "type is clear now"},
+	triage.Undecodable: {"Its payload is damaged, or in a format that the consumer does not read.",
+		"have the producer send it again, and drop this one; or if the format is meant, deploy a Decode for the type", "format is read now"},
+	triage.Misfit: {"A field of its payload has another kind of value than the consumer's type.",
+		"have the producer send it again corrected, and drop this one; or deploy a type whose field takes that value", "field fits now"},
+	triage.MissingKey: {"It lacks a value from which its key or its version is made.",
+		"have the producer send it again with that value, and drop this one; or if it has another name, deploy a consumer that reads that", "key is found now"},
+	triage.OtherFlaw: {"The consumer could not read it, or found no key.",
+		"have the producer send it again corrected, and drop this one; or deploy a consumer that can read it", "it is readable now"},
+}
+
+// lateCopy is the risk of redriving any message that could not be read.
+const lateCopy = "If it is a late copy of a message that the consumer has forgotten since, a redrive repeats that effect."
+
+// LetterText words the advice of [ForLetter] for a letter. The command comes last, for easy copying, and suggests a reason.
+func LetterText(advice Advice, letter store.StoredLetter) string {
 	if _, ok := advice.Action.(ShowRecord); ok {
 		return "find out whether it has taken effect: " + Line(advice.Action)
 	}
@@ -97,13 +116,16 @@ func LetterText(advice Advice) string {
 	text := map[Premise]struct{ first, why string }{
 		"":             {"", "nothing is left to do"},
 		IfCauseFixed:   {"fix the cause, then: ", "cause is fixed"},
-		IfKeyFixed:     {"fix the producer, or Config.Key, then: ", "key is fixed"},
+		IfKeyFixed:     {flawWords[triage.OtherFlaw].remedy + ", then: ", flawWords[triage.OtherFlaw].why},
 		IfSentAgain:    {"unless it is a retry, have it sent again with a key of its own, then: ", "sent again"},
 		IfNotRenamed:   {"redrive it only if this is that consumer's new name; if not: ", "for another consumer"},
 		IfBookedByHand: {"put the books right by hand, then: ", "put right by hand"},
 		IfTakenBack:    {"repeat nothing that its saga has undone; if that does not cover what the event reports, take back the rest; then: ", "taken back"},
 		IfNoEffect:     {"it may have been handled long ago: look for its effect; if there is none: ", "has no effect"},
 	}[advice.If]
+	if words, ok := flawWords[triage.FlawOf(letter)]; ok && (advice.If == IfKeyFixed || advice.If == IfCauseFixed) {
+		text.first, text.why = words.remedy+", then: ", words.why
+	}
 	return fmt.Sprintf("%s%s --why %q", text.first, Line(advice.Action), text.why)
 }
 
@@ -131,12 +153,12 @@ var prospectWords = map[store.Prospect]Words{
 	store.Runs:             {"will run", "Nothing has taken effect yet."},
 	store.RunsWithSameKeys: {"will run with the same provider keys", "The provider recognises the earlier call, and does not charge again."},
 	store.WindowOver:       {"will come back as unknown", "The provider may have forgotten the earlier call, so it is not made again."},
-	store.NoKey:            {"will come back without a key", "The consumer could not read it, or found no key. Fix the consumer first, or have the producer resend it. If it is a late copy of a message whose claim was swept since, a redrive repeats that effect."},
+	store.NoKey:            {"will come back unless the consumer is changed", flawWords[triage.OtherFlaw].is + " " + lateCopy},
 	store.AlreadyDone:      {"will stay: already done", "Another message or an operator has completed it, or a compensation has cancelled it. It can be dropped."},
 	store.PartlyDone:       {"will stay: could charge twice", "A call to a provider may have taken effect, and a new run has new keys. Check with the provider first."},
-	store.TooOld:           {"will stay: too old to tell", "Its claim may have been swept. First check whether the effect exists."},
-	store.InProgress:       {"will stay: in progress", "A worker holds the lease. Look again when it has ended."},
-	store.OutcomeUnknown:   {"will stay: outcome unknown", "It may have taken effect. Resolve the record first."},
+	store.TooOld:           {"will stay: too old to tell", "The consumer may have handled it, and forgotten that. First check whether the effect exists."},
+	store.InProgress:       {"will stay: in progress", "A process is running it. Look again when that has ended."},
+	store.OutcomeUnknown:   {"will stay: outcome unknown", "It may have taken effect. Find out its outcome first."},
 	store.KeyTaken:         {"will stay: key is taken", "The key belongs to another message. If this one is another operation, have it sent with a new key. If it is a retry, a new key would repeat the effect. Then drop it."},
 	store.Undone:           {"will stay: compensated", "A compensation relies on the failure, and would not run a second time."},
 	store.Unsendable:       {"will stay: can't be sent", "The outbox refuses the message: it has no topic, or is too large. `" + Line(DryRun{Redrive{}}) + "` says why; `--to` names a topic, and `--max-message-bytes` raises the limit."},
@@ -148,7 +170,10 @@ func WordsOf(prospect store.Prospect) Words { return prospectWords[prospect] }
 
 // WordsFor is [WordsOf] for a letter, whose reason may say more about an unresolved record or a saga.
 func WordsFor(one store.Forecast) Words {
-	switch {
+	switch flaw := triage.FlawOf(one.Letter); {
+	case flaw != "" && (one.Prospect == store.NoKey || one.Prospect == store.Runs):
+		words := flawWords[flaw]
+		return Words{WordsOf(store.NoKey).Short, words.is + " First " + words.remedy + ". " + lateCopy}
 	case waitsForBooking(one):
 		return Words{"will stay: went through, not booked", "The payment or other call has succeeded, and its writes have failed. Fix the cause, then book it within the provider's window."}
 	case one.Prospect == store.AlreadyDone && one.Letter.Class == dedup.ClassIndeterminate:

@@ -28,7 +28,7 @@ func TestForLetter_NeverAdvisesToRunTheRetryUnderAReusedKey(t *testing.T) {
 	for _, prospect := range []store.Prospect{store.KeyTaken, store.TooOld} {
 		advice := repair.ForLetter(new(roles.Store), store.Forecast{Letter: letter, Prospect: prospect}, triage.Undoing{})
 		require.IsType(t, repair.Drop{}, advice.Action)
-		require.Contains(t, repair.LetterText(advice), "unless it is a retry")
+		require.Contains(t, repair.LetterText(advice, store.StoredLetter{}), "unless it is a retry")
 	}
 }
 
@@ -37,5 +37,5 @@ func TestForLetter_DoesNotJustAdviseToRunTheCopyOfAnotherConsumer(t *testing.T) 
 	letter := store.StoredLetter{DeadLetter: store.DeadLetter{Class: dedup.ClassPermanent, Reason: "it was redriven for consumer billing, which has not come for it"}}
 	advice := repair.ForLetter(new(roles.Store), store.Forecast{Letter: letter, Prospect: store.Runs}, triage.Undoing{})
 	require.IsType(t, repair.Drop{}, advice.Action)
-	require.Contains(t, repair.LetterText(advice), "only if this is that consumer's new name")
+	require.Contains(t, repair.LetterText(advice, store.StoredLetter{}), "only if this is that consumer's new name")
 }

@@ -27,12 +27,23 @@ const Newest = 10_000
 // CauseID returns a digest of a letter's consumer, class, topic and [Pattern], as 12 hexadecimal digits.
 func CauseID(letter store.StoredLetter) string { return causeID(letter, PatternOf(letter)) }
 
-// formerCauseID is the ID that release a31056e4 gives to the same failure, which scripts may still name.
-func formerCauseID(letter store.StoredLetter) string {
+// lenientHint ends some reasons now, and formerHint has ended those and the reason of a type without a handler.
+const (
+	lenientHint = "; Reading: oncebox.Lenient lets it pass"
+	formerHint  = "; for the rules of release a31056e4, Configure Reading: oncebox.Lenient"
+)
+
+// hadCauseID reports whether an earlier release has given the same failure an ID, which scripts may still name.
+func hadCauseID(letter store.StoredLetter, id string) bool {
+	hinted := letter
+	hinted.Reason = strings.NewReplacer(lenientHint, formerHint, "in Ignore; then redrive", "in Ignore; then redrive"+formerHint).Replace(letter.Reason)
+	if hinted.Reason != letter.Reason && CauseID(hinted) == id {
+		return true
+	}
 	if cause, is := strings.CutPrefix(letter.Reason, parked.Unbooked); is {
 		letter.Reason = "settle: " + cause
 	}
-	return causeID(letter, mask.Plain(letter.Reason))
+	return causeID(letter, mask.Plain(letter.Reason)) == id
 }
 
 func causeID(letter store.StoredLetter, pattern string) string {
@@ -52,6 +63,9 @@ type Cause struct {
 	// Forecasts has one entry per letter, oldest first.
 	Forecasts []store.Forecast
 }
+
+// Text is [CauseOf] for its letters.
+func (c Cause) Text() string { return CauseOf(c.Forecasts[0].Letter) }
 
 // Selection selects the cause's letters that have the given prospect, excluding later arrivals.
 func (c Cause) Selection(prospect store.Prospect) Selection {
@@ -126,19 +140,19 @@ func (s Selection) Flags() (flags []string) {
 // Each visits up to limit letters with their forecasts, newest first. Cause, Prospect and Holding are not indexed, so
 // filtering by them reads every letter that the other fields select.
 //
-// A Cause that none of those letters has may be an ID of release a31056e4, whose causes are wider.
+// A Cause that none of those letters has may be an ID of an earlier release. The causes of a31056e4 are wider.
 func (s Selection) Each(ctx context.Context, st *roles.Store, limit int, visit func(store.Forecast)) error {
 	var current, former bool
 	err := s.each(ctx, st, limit, visit, func(one store.StoredLetter) bool {
 		has := CauseID(one) == s.Cause
 		current = current || has
-		former = former || !current && formerCauseID(one) == s.Cause
+		former = former || !current && hadCauseID(one, s.Cause)
 		return has
 	})
 	if err != nil || current || !former {
 		return err
 	}
-	return s.each(ctx, st, limit, visit, func(one store.StoredLetter) bool { return formerCauseID(one) == s.Cause })
+	return s.each(ctx, st, limit, visit, func(one store.StoredLetter) bool { return hadCauseID(one, s.Cause) })
 }
 
 func (s Selection) each(ctx context.Context, st *roles.Store, limit int, visit func(store.Forecast), hasCause func(store.StoredLetter) bool) error {

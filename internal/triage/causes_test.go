@@ -139,6 +139,11 @@ func TestSelection_TakesTheIDOfACauseFromAnEarlierRelease(t *testing.T) {
 	require.Equal(t, []string{"tax: status 402"}, selected("tax: status 402"))
 	require.ElementsMatch(t, []string{"tax: status 402", "tax: status 500"}, selected("tax: status #"))
 	require.Len(t, selected("settle: no account #"), 1)
+	for _, reason := range []string{"is ambiguous; Reading: oncebox.Lenient lets it pass", "has no handler: Configure it in Ignore; then redrive"} {
+		b.quarantine("billing", "orders", reason)
+		former := strings.TrimSuffix(reason, "; Reading: oncebox.Lenient lets it pass") + "; for the rules of release #, Configure Reading: oncebox.Lenient"
+		require.Equal(t, []string{reason}, selected(former))
+	}
 
 	b.quarantine("billing", "orders", "tax: status 7")
 	require.Equal(t, []string{"tax: status 7"}, selected("tax: status #"), "an ID that is shown selects no more than its letters")

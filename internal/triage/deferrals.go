@@ -67,6 +67,35 @@ func Messages(count int64) string {
 // DirectWay says how a redrive would deliver a letter that is [store.Forecast].Direct.
 const DirectWay = "It goes through the database to its own consumer only: nothing is published, and no relay is needed."
 
+// LanesOf returns the first deferred message of up to limit keys, as [roles.LaneLister] does, each with a type that is fit to be shown.
+func LanesOf(ctx context.Context, st *roles.Store, consumer string, limit int) ([]store.DeferredLane, error) {
+	contracts, err := ContractsOf(ctx, st)
+	if err != nil {
+		return nil, err
+	}
+	lanes, err := st.LaneLister.ListLanes(ctx, consumer, limit)
+	for i, one := range lanes {
+		if lanes[i].Type = ""; !one.First.IsZero() { // without a claim it is of no type that the consumer has
+			lanes[i].Type = contracts.TypeNamed(one.Consumer, one.Type)
+		}
+	}
+	return lanes, err
+}
+
+// NextTry says when the first message of a key runs again.
+func NextTry(one store.DeferredState) string {
+	switch left := one.Due.Sub(one.Now); {
+	case one.HeldBy != [16]byte{}:
+		return "when its dead letter is redriven"
+	case one.Taken && left > 0:
+		return "running now"
+	case left > 0:
+		return "in " + Age(max(left, time.Second))
+	default:
+		return "due for " + Age(max(-left, time.Second))
+	}
+}
+
 // deferredAs describes where a deferred message stands.
 func deferredAs(one store.DeferredState) string {
 	what := "Deferred by " + one.Consumer

@@ -1,6 +1,7 @@
 package triage
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -27,6 +28,53 @@ func OfJobs(now time.Time, reports []store.Reported) (needs []Need) {
 		}
 	}
 	return needs
+}
+
+// Job is a scheduled job, as its processes have reported it.
+type Job struct {
+	Name, Schedule string
+	// Next is its next time, as of Seen, which is that of its latest report.
+	Next, Seen time.Time
+	// Last is the run that has ended last, or zero. One that was missed has not begun.
+	Last store.JobRun
+	// Runs counts those that its processes have finished, and Failed the failures among them.
+	Runs, Failed int
+	Running      []Run
+	// Retrying is as in [store.JobReport].
+	Retrying time.Time
+	Retired  bool
+}
+
+// Run is one that is under way.
+type Run struct {
+	store.JobRun
+	Host string
+}
+
+// JobsOf puts together what the processes of each job have reported, sorted by name. reports must be sorted newest first.
+func JobsOf(now time.Time, reports []store.Reported) (jobs []Job) {
+	for _, one := range reports {
+		says := one.Settings.Job
+		if says == nil {
+			continue
+		}
+		at, known := slices.BinarySearchFunc(jobs, one.Consumer.Name, func(job Job, name string) int { return cmp.Compare(job.Name, name) })
+		if !known {
+			jobs = slices.Insert(jobs, at, Job{Name: one.Consumer.Name, Schedule: says.Schedule, Next: says.Next, Seen: one.At, Retired: Retired(now, one)})
+		}
+		job := &jobs[at]
+		job.Runs, job.Failed = job.Runs+says.Runs, job.Failed+says.Failed
+		if says.Last.Ended.After(job.Last.Ended) {
+			job.Last = says.Last
+		}
+		if now.Sub(one.At) < Silent {
+			job.Retrying = earlier(job.Retrying, says.Retrying)
+			for _, run := range says.Running {
+				job.Running = append(job.Running, Run{run, says.Host})
+			}
+		}
+	}
+	return jobs
 }
 
 // FindInterrupted sets Interrupted, once Whole and Reports are set.

@@ -31,7 +31,7 @@ type Result string
 
 // The results. Each follows a number.
 const (
-	TookEffect Result = "took effect"
+	TookEffect Result = "handled"
 	UnderWay   Result = "under way"
 	CameBack   Result = "came back"
 )

@@ -29,6 +29,18 @@ func InstanceOf(one store.StoredLetter) string {
 	return ""
 }
 
+// PlaceOf describes an instance's status and step.
+func PlaceOf(state store.SagaState) string {
+	status := strings.ReplaceAll(strings.ToLower(string(state.Status)), "_", " ")
+	switch {
+	case state.Step == "":
+		return status
+	case state.Undoing:
+		return status + " at undo " + state.Step
+	}
+	return status + " at " + state.Step
+}
+
 // mostSteps keeps a list of steps to a line.
 const mostSteps = 3
 

@@ -63,6 +63,29 @@ func StoryOf(ctx context.Context, st *roles.Store, claim dedup.ClaimID) (story S
 	return story, err
 }
 
+// State says in a few words what has become of the intent.
+func (s Story) State() string {
+	switch held, result := s.Standing.Record, ResultOf(s.Standing); {
+	case held != nil && held.Record.Unresolved(held.Now, 0):
+		return "Outcome unknown: it may have taken effect"
+	case result == TookEffect:
+		return "It was handled"
+	case len(s.Letters) > 0 && (held == nil || result == CameBack):
+		return "It is a dead letter"
+	case result == CameBack:
+		return "It has failed"
+	case len(s.Deferred) > 0 && (held == nil || held.Record.Released):
+		return "It is deferred"
+	case held == nil && slices.ContainsFunc(s.Trail, func(one store.TrailEntry) bool { return one.Verb == store.VerbForget }):
+		return "An operator has made the consumer forget it, so its next delivery runs"
+	case held == nil:
+		return "Only the trail knows of it"
+	case held.Record.Released:
+		return "It runs with its next delivery"
+	}
+	return "It is in progress"
+}
+
 // Moment is one event in a [Story].
 type Moment struct {
 	// At is the event's time. What describes it, without a key, payload or full error text.
@@ -82,10 +105,10 @@ func (s Story) Moments() (moments []Moment) {
 	case claim.Failed:
 		add(claim.At, "Failed at %s", claim.Consumer)
 	default:
-		add(claim.At, "Took effect at %s", claim.Consumer)
+		add(claim.At, "Handled by %s", claim.Consumer)
 	}
 	if found := s.Record; found != nil {
-		add(found.CreatedAt, "Claimed by %s", found.Consumer.Name)
+		add(found.CreatedAt, "Begun by %s", found.Consumer.Name)
 		if !found.Saga.IsZero() {
 			add(found.CreatedAt, "A step of saga %s", found.Saga)
 		}
@@ -94,21 +117,21 @@ func (s Story) Moments() (moments []Moment) {
 		}
 		switch record := found.Record; {
 		case record.Status == dedup.Completed:
-			add(record.CompletedAt, "Completed")
+			add(record.CompletedAt, "Handled by %s", found.Consumer.Name)
 		case record.Failure == dedup.ClassIndeterminate:
-			add(record.CompletedAt, "Parked: the outcome is unknown")
+			add(record.CompletedAt, "Its outcome is unknown")
 		case record.Status == dedup.Failed:
 			add(record.CompletedAt, "Failed")
 		case record.Released:
 			add(record.LockedUntil, "Waits for its next delivery")
 		case record.Unresolved(found.Now, 0):
-			add(record.LockedUntil, "Lease ended: the outcome is unknown")
+			add(record.LockedUntil, "Its process has gone silent, and its outcome is unknown")
 		default:
 			add(found.Now, "In progress")
 		}
 	}
 	for _, one := range slices.Backward(s.Letters) {
-		add(one.Letter.FirstAt, "Dead letter: %s", PatternOf(one.Letter))
+		add(one.Letter.FirstAt, "Dead letter: %s", CauseOf(one.Letter))
 	}
 	for _, one := range s.Deferred {
 		at := one.At

@@ -212,7 +212,7 @@ func TestAwait_TheLetterOfALateEventSaysWhatItsSagaUndoes(t *testing.T) {
 		letter, st := m.forecast("waiting"), roles.Of(m.Store())
 		undoing, err := triage.UndoingOf(t.Context(), st, letter.Letter)
 		require.NoError(t, err)
-		return undoing.String(), repair.LetterText(repair.ForLetter(st, letter, undoing))
+		return undoing.String(), repair.LetterText(repair.ForLetter(st, letter, undoing), letter.Letter)
 	}
 	turnBack := func(id string) {
 		require.NoError(t, saga.NewOperator(m.Store()).TurnBack(t.Context(), m.reaches(id, store.SagaRunning).ID, "ann", "cancelled"))

@@ -231,7 +231,7 @@ func (r *Deployment) SignAll(ctx context.Context) error {
 			d.Remember(s.of(one.Name).Had)
 		}
 		if one.Dispatcher != nil && one.Reading == "" && one.began == contract.Lenient {
-			one.Logger.WarnContext(ctx, "consumer keeps the lenient rules of release a31056e4: it acks unknown types, and reads few names of types",
+			one.Logger.WarnContext(ctx, "consumer keeps the lenient rules under which it began: it acks unknown types, and reads few names of types",
 				"consumer", one.Name, "next", "see docs/types.md, and Configure Reading: oncebox.Strict, or oncebox.Lenient to keep them without this line")
 		}
 	}

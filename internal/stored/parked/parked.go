@@ -2,10 +2,12 @@
 package parked
 
 import (
+	"regexp"
 	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/text/mask"
 )
 
 // Invariant: stored reasons begin with these texts, so they never change.
@@ -55,6 +57,24 @@ func RestoredUntil(reason string) time.Time {
 func WithoutCutoff(reason string) string {
 	return lost + strings.TrimPrefix(reason, Restored(RestoredUntil(reason)))
 }
+
+// Pattern returns the first line of a letter's reason with its data masked. unread means that no handler has seen the message, so
+// that the reason is oncebox's own.
+func Pattern(reason string, unread bool) string {
+	switch {
+	case IsRestored(reason): // its time would be masked
+		return mask.Pattern(WithoutCutoff(reason))
+	case unread:
+		return mask.Refusal(reason)
+	}
+	return mask.Pattern(reason)
+}
+
+// ofReading is how a reason begins whose fault is in the whole message, although it was found on the way to one part of the identity.
+var ofReading = regexp.MustCompile(`^(?:key|fingerprint|version): ((?:payload|type|message) )`)
+
+// Plainly returns a result of [Pattern] for people, who would look for the fault in the key.
+func Plainly(pattern string) string { return ofReading.ReplaceAllString(pattern, "$1") }
 
 // IsUnbooked reports whether the reason of a record or a letter begins with [Unbooked].
 func IsUnbooked(reason string) bool { return strings.HasPrefix(reason, Unbooked) }

@@ -1,0 +1,42 @@
+package mask
+
+import (
+	"regexp"
+	"strings"
+	"unicode"
+)
+
+var (
+	// inPattern is a quotation, which a pattern keeps only if it is a name, or a word. A dotted name is one word.
+	inPattern = regexp.MustCompile(`"[^"]*"|\pL+(?:[._]\pL+)*`)
+	// memberName is that of a member in JSON.
+	memberName = regexp.MustCompile(`"(?:[^"\\]|\\.)*"\s*:`)
+)
+
+// Without masks each further word of a [Pattern] that is also in one of the texts of its message, such as a person's name that an
+// error does not quote. The names of JSON members don't count. The cost grows linearly with the texts.
+func Without(pattern string, texts ...string) string {
+	inMessage := make(map[string]bool)
+	for _, word := range inPattern.FindAllString(pattern, -1) {
+		inMessage[word] = false
+	}
+	note := func(word string) {
+		if _, has := inMessage[word]; has {
+			inMessage[word] = true
+		}
+	}
+	for _, text := range texts {
+		for dotted := range strings.FieldsFuncSeq(memberName.ReplaceAllLiteralString(text, " "), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '.' && r != '_' }) {
+			note(strings.Trim(dotted, "._"))
+			for word := range strings.FieldsFuncSeq(dotted, func(r rune) bool { return r == '.' || r == '_' }) {
+				note(word)
+			}
+		}
+	}
+	return inPattern.ReplaceAllStringFunc(pattern, func(word string) string {
+		if inMessage[word] {
+			return "#"
+		}
+		return word
+	})
+}
