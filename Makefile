@@ -124,8 +124,8 @@ picture: ## Draw docs/monitoring/dashboard.png, with chromium, in 12 minutes
 	$(ENV) -postgres -prometheus -- go test -tags picture -count=1 -timeout 1h -run TestPicture ./test/operations/monitoring
 
 .PHONY: picture/console
-picture/console: ## Draw docs/console.png, with chromium
-	$(ENV) -postgres -chromium -- go test -tags picture -count=1 -run TestPicture ./test/operations/console
+picture/console: ## Draw docs/console.png, with chromium, in an hour
+	$(ENV) -postgres -chromium -- go test -tags picture -count=1 -timeout 2h -run TestPicture ./test/operations/console
 
 .PHONY: bench/sweep
 bench/sweep: ## Measure clean-up while writers claim, beside a plain DELETE (ARGS='-expired 1000000')

@@ -21,6 +21,8 @@ import (
 //
 //   - Causes are those of the newest 10,000 letters, and are cached for up to 10 s. The plain list reaches all letters.
 //   - Counts stop at 10,000. The counts above the plain list may be 10 minutes old.
+//   - Graphs have the last hour of about 100 busy consumers, and are up to 15 s behind. Only services count, except on Lambda.
+//   - A search reads the payloads of up to 200 letters without a key.
 //   - It lists the oldest 1,000 unknown outcomes, and the unavailable topics of the oldest 50 parked messages.
 //   - It forecasts what other consumers will do for the oldest 1,000 letters, within a tenth of [Config].Timeout. It knows
 //     only the consumers that have reported the topic to this database.
@@ -52,7 +54,7 @@ func New(st Store, config Config) (*Console, error) { return NewFor(st, config) 
 // NewFor is [New] for a store that may lack roles of [Store]. Without [store.Sagas] there is no page Sagas. Without
 // [store.Operator] there is no page Outbox, and a redrive is refused, since it is unknown whether a relay would publish
 // it. A wrapper around a store hides these roles, so NewFor logs those that are missing.
-// The page Consumers needs [store.Lifecycle].
+// The page Deferred needs [store.DeferralReader], and a pause needs [store.Lifecycle].
 func NewFor(st Roles, config Config) (*Console, error) {
 	config, err := config.complete()
 	if st == nil {
@@ -107,6 +109,8 @@ var routes = map[string]route{
 	"saga":      {http.MethodGet, "sagas", nil, (*visit).saga},
 	"outbox":    {http.MethodGet, "outbox", nil, (*visit).outbox},
 	"consumers": {http.MethodGet, "consumers", nil, (*visit).consumers},
+	"deferred":  {http.MethodGet, "deferred", nil, (*visit).deferred},
+	"jobs":      {http.MethodGet, "jobs", nil, (*visit).jobs},
 	"trail":     {http.MethodGet, "trail", nil, (*visit).trail},
 	"run":       {http.MethodGet, "", nil, (*visit).run},
 	"progress":  {http.MethodGet, "", nil, (*visit).progress},

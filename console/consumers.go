@@ -1,72 +1,67 @@
 package console
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
 
-// subscriber is a consumer for which a service subscribes.
+// subscriber is a consumer with its pause.
 type subscriber struct {
-	Name, Topic string
+	Flow flow
 	// Since is when it was paused, or zero. Outlook says when its broker drops messages.
 	Since   time.Time
 	Outlook string
-	// Refusal says why it can't be paused, if there is no offer.
+	// Refusal says why a service's consumer can't be paused.
 	Refusal error
 	Offers  []offer
 }
 
-// consumers lists the consumers of services, paused ones first.
+// consumers lists all consumers, paused ones first.
 func (v *visit) consumers(ctx context.Context) error {
 	l, err := v.look(ctx)
 	if err != nil {
 		return err
 	}
-	all, err := note.Consumers(ctx, v.roles.Lifecycle)
-	if err != nil && !errors.Is(err, store.ErrNoTables) {
-		return err
-	}
 	var paused, others []subscriber
-	for _, stored := range all {
-		var signed contract.Contract
-		if err := json.Unmarshal(stored.Terms, &signed); err != nil {
-			return fmt.Errorf("read the contract of %q: %w", stored.Consumer, err)
-		}
-		switch one := v.subscriber(l, stored.Consumer, &signed); {
-		case !one.Since.IsZero():
-			paused = append(paused, one)
-		case one.Refusal == nil, errors.Is(one.Refusal, lifecycle.ErrDeaf):
-			others = append(others, one)
+	for _, one := range l.Flows {
+		if row := v.subscriber(l, one); row.Since.IsZero() {
+			others = append(others, row)
+		} else {
+			paused = append(paused, row)
 		}
 	}
-	return v.show(ctx, "subscribers", page{
-		Title: headline(int64(len(paused)), "paused consumer"), Commands: []string{v.command("consumers")}, Body: append(paused, others...),
-	})
+	title := headline(int64(len(l.Flows)), "consumer")
+	if len(paused) > 0 {
+		title = headline(int64(len(paused)), "paused consumer") + ", of " + number(len(l.Flows))
+	}
+	return v.show(ctx, "subscribers", page{Title: title, Commands: []string{v.command("consumers")}, Body: append(paused, others...)})
 }
 
-func (v *visit) subscriber(l look, name string, signed *contract.Contract) subscriber {
-	one := subscriber{Name: name}
-	if last := signed.Last(); last != nil {
-		one.Topic = last.Topic
-	}
+func (v *visit) subscriber(l look, of flow) subscriber {
+	one, name, signed := subscriber{Flow: of}, of.Name, l.contracts[of.Name]
 	if own, is := l.pauses[name]; is {
 		one.Since, one.Outlook = own.Since, outlookOf(own, l.Now)
 		one.Offers = []offer{v.offer(offer{
 			Action: Pause, Label: "Resume " + name, Then: afterResume, Commands: []string{v.order(repair.ResumeConsumer{Consumer: name})},
 			Fields: map[string]string{"consumer": name, "since": exact(own.Since)},
 		})}
-	} else if one.Refusal = lifecycle.MayPause(signed, l.Now); one.Refusal == nil {
+		return one
+	}
+	if signed == nil || v.roles.Lifecycle == nil {
+		return one
+	}
+	switch err := lifecycle.MayPause(signed, l.Now); {
+	case errors.Is(err, lifecycle.ErrDeaf):
+		one.Refusal = err
+	case err == nil:
 		one.Offers = []offer{v.offer(offer{
 			Action: Pause, Label: "Pause " + name, Commands: []string{v.order(repair.PauseConsumer{Consumer: name})},
 			Then:   afterPause + " If you pause it now, " + outlookOf(triage.Facts{Whole: l.Overview, Standings: l.standings}.PauseOf(name, signed, l.Now), l.Now) + ".",
@@ -84,7 +79,7 @@ func outlookOf(pause triage.Pause, now time.Time) string {
 }
 
 const (
-	afterPause  = "After 5 seconds no handler of it starts, in any process. Running handlers finish."
+	afterPause  = "After 5 seconds no handler of it starts, in any process. Running handlers finish. Messages and retries wait in order, and use up no attempt."
 	afterResume = "Within 5 seconds its processes go on where they have stopped."
 )
 
@@ -93,8 +88,8 @@ func (v *visit) pauseOrResume(ctx context.Context) error {
 	f := &v.form
 	name, by, shown := f.Get("consumer"), v.ordered(), f.instant("since")
 	f.check("consumer", name != "")
-	if f.err != nil {
-		return f.err
+	if err := cmp.Or(v.need("pause"), f.err); err != nil {
+		return err
 	}
 	state, err := lifecycle.Read(ctx, v.roles.Lifecycle)
 	if err != nil {

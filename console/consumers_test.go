@@ -24,7 +24,7 @@ func TestConsumers_AButtonActsOnlyOnThePauseThatWasShown(t *testing.T) {
 	d := setup(t, brokenshop.Config{})
 	d.sign("mailer", true)
 	d.sign("older", false)
-	require.Contains(t, text(d.get("consumers")), "older topic orders It can't be paused: the consumer's processes would not obey")
+	require.Contains(t, text(d.get("consumers")), "older topic orders Lag unknown Nothing counted in the last hour. It can't be paused: the consumer's processes would not obey")
 	pause := d.form(d.get("consumers"), "Pause mailer")
 	d.press(pause, "1 of 1 consumer paused")
 	d.send(pause, http.StatusConflict, "User", "another")

@@ -8,24 +8,18 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/testing/brokenshop"
-	"github.com/oncebox/oncebox/internal/testing/pgtest"
-	"github.com/oncebox/oncebox/store/postgres"
 )
 
 func TestDeferred_AHeldKeyIsFoundAndRedrivenWithoutARelay(t *testing.T) {
 	t.Parallel()
-	db := pgtest.Migrated(t)
-	st, err := postgres.New(db.Pool, postgres.Config{Schema: db.Schema})
-	require.NoError(t, err)
-	d := &desk{Shop: new(brokenshop.Shop), t: t, db: db, store: &hooked{st, func() error { return nil }}}
-	d.serve()
+	d := emptyDesk(t)
 	lane := brokenshop.Lane{Consumer: "billing", Key: "held"}
-	letter, err := lane.Hold(t.Context(), st, 2)
+	letter, err := lane.Hold(t.Context(), d.store, 2)
 	require.NoError(t, err)
 
 	now := d.get("")
 	require.Contains(t, text(now), "1 held key")
-	require.Regexp(t, `Deferred by Messages Oldest Held keys billing 3 \S+ 1 `, text(now))
+	require.Regexp(t, `Deferred by Messages Oldest Held keys billing 3 \S+ 1 .* when its dead letter is redriven, after 1 attempt, with 2 behind it`, text(d.get(link(now, "3 deferred messages"))))
 	require.Contains(t, text(d.get(link(now, "See the letters that hold them"))), "Holds its key: 2 behind it")
 	found := d.send(form{action: "find", Values: url.Values{"text": {"held-2"}}}, http.StatusSeeOther)
 	require.Contains(t, text(d.get(found)), "It is deferred")

@@ -20,9 +20,10 @@ type refusal struct {
 func (r refusal) Error() string { return r.text }
 
 var (
-	errNoRight = refusal{http.StatusForbidden, "You don't have the right to do this."}
-	errChanged = refusal{http.StatusConflict, "What you saw has changed since, by a consumer or another operator. Look again, then decide."}
-	errNoRelay = refusal{http.StatusConflict, "No relay is alive, so nothing would be sent. Start one, then try again."}
+	errNoRight    = refusal{http.StatusForbidden, "You don't have the right to do this."}
+	errChanged    = refusal{http.StatusConflict, "What you saw has changed since, by a consumer or another operator. Look again, then decide."}
+	errNoConsumer = refusal{http.StatusNotFound, "This database knows no consumer of that name."}
+	errNoRelay    = refusal{http.StatusConflict, "No relay is alive, so nothing would be sent. Start one, then try again."}
 )
 
 func malformed(field string) error {

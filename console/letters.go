@@ -1,7 +1,6 @@
 package console
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"net/http"
@@ -29,7 +28,27 @@ type grouping struct {
 type cause struct {
 	triage.Cause
 	Shares []triage.Share
+	// Types are those of its letters, as far as they are known.
+	Types string
 }
+
+// letterRow is a letter in a list.
+type letterRow struct {
+	store.Forecast
+	// Type hides that of the forecast, which is not fit to be shown.
+	Type string
+}
+
+func (l look) rowsOf(letters []store.Forecast) []letterRow {
+	rows := make([]letterRow, len(letters))
+	for i, one := range letters {
+		rows[i] = letterRow{one, l.contracts.TypeOf(one)}
+	}
+	return rows
+}
+
+// countsAge is how old the counts above a list may be. Counting can take ten times as long as the list.
+const countsAge = 10 * time.Minute
 
 func (v *visit) grouping(ctx context.Context, consumer string) (grouping, error) {
 	l, err := v.look(ctx)
@@ -37,7 +56,7 @@ func (v *visit) grouping(ctx context.Context, consumer string) (grouping, error)
 		return grouping{}, err
 	}
 	if _, known := l.consumer(consumer); !known && consumer != "" {
-		return grouping{}, refusal{http.StatusNotFound, "This database knows no consumer of that name."}
+		return grouping{}, errNoConsumer
 	}
 	key := consumer
 	if l.counts[triage.DeadLetters] <= maxAsked { // few enough to regroup on every change
@@ -47,7 +66,7 @@ func (v *visit) grouping(ctx context.Context, consumer string) (grouping, error)
 		causes, more, err := triage.Causes(ctx, v.roles, triage.Selection{Consumer: consumer})
 		g, sums := grouping{More: more, at: l.Now, pulse: link("pulse", "seen", l.mark)}, make(map[store.Prospect]int)
 		for _, one := range causes {
-			g.Causes, g.letters = append(g.Causes, cause{one, triage.Shares(one.Forecasts)}), g.letters+int64(len(one.Forecasts))
+			g.Causes, g.letters = append(g.Causes, cause{one, triage.Shares(one.Forecasts), someOf(l.contracts.TypesOf(one.Forecasts))}), g.letters+int64(len(one.Forecasts))
 			for _, forecast := range one.Forecasts {
 				sums[forecast.Prospect]++
 			}
@@ -94,17 +113,22 @@ func (v *visit) cause(ctx context.Context) error {
 	}
 	found := g.Causes[at]
 	body := struct {
-		triage.Cause
+		cause
 		Outlooks []outlook
-		Rows     []store.Forecast
+		Rows     []letterRow
 		Next     string
 		More     bool
-	}{Cause: found.Cause, More: g.More}
+	}{cause: found, More: g.More}
 	skip := v.form.number("skip")
 	if v.form.err != nil {
 		return v.form.err
 	}
-	body.Rows, body.Next = cut(found.Forecasts, skip, "cause", "consumer", found.Consumer, "id", found.ID)
+	l, err := v.look(ctx)
+	if err != nil {
+		return err
+	}
+	shown, next := cut(found.Forecasts, skip, "cause", "consumer", found.Consumer, "id", found.ID)
+	body.Rows, body.Next = l.rowsOf(shown), next
 	for _, share := range found.Shares {
 		which := found.Selection(share.Prospect)
 		one, err := v.outlook(ctx, share, repair.Letters{Selection: which}, map[string]string{
@@ -116,7 +140,7 @@ func (v *visit) cause(ctx context.Context) error {
 		body.Outlooks = append(body.Outlooks, one)
 	}
 	return v.show(ctx, "cause", page{
-		Title: cmp.Or(found.Pattern, string(found.Class)), At: g.at, Pulse: g.pulse, Body: body,
+		Title: found.Text(), At: g.at, Pulse: g.pulse, Body: body,
 		Commands: []string{v.command(append([]string{"dead", "list"}, found.Selection("").Flags()...)...)},
 	})
 }
@@ -141,7 +165,7 @@ func (v *visit) list(ctx context.Context) error {
 	body := struct {
 		store.LetterQuery
 		Classes []dedup.Class
-		Rows    []store.Forecast
+		Rows    []letterRow
 		Next    string
 	}{LetterQuery: which, Classes: triage.Classes()}
 	filter := []string{"consumer", which.Consumer, "class", string(which.Class), "topic", which.Topic}
@@ -150,25 +174,34 @@ func (v *visit) list(ctx context.Context) error {
 		last := letters[pageSize-1]
 		body.Next = link("list", append(filter, "before", exact(last.LastAt), "after", idOf(last.ID))...)
 	}
-	if body.Rows, err = v.store.Forecast(ctx, letters); err != nil {
+	forecasts, err := v.store.Forecast(ctx, letters)
+	if err != nil {
 		return err
 	}
+	l, _, err := v.recentLook(ctx, countsAge)
+	if err != nil {
+		return err
+	}
+	body.Rows = l.rowsOf(forecasts)
 	command := v.command(flags("dead list", append(filter, "until", f.Get("before"))...)...)
-	return v.show(ctx, "list", page{lookAge: 10 * time.Minute, Title: "Dead letters, the newest first", Commands: []string{command}, Body: body})
+	return v.show(ctx, "list", page{lookAge: countsAge, Title: "Dead letters, the newest first", Commands: []string{command}, Body: body})
 }
 
 // holding is the page of the newest letters that hold their keys.
 func (v *visit) holding(ctx context.Context, which store.LetterQuery) error {
-	var body struct {
-		Rows []store.Forecast
-		More bool
-	}
 	selection := triage.Selection{Consumer: which.Consumer, Holding: true}
-	err := selection.Each(ctx, v.roles, pageSize+1, func(one store.Forecast) { body.Rows = append(body.Rows, one) })
+	found, err := repair.ListLetters{Selection: selection}.Find(ctx, v.roles, pageSize+1)
 	if err != nil {
 		return err
 	}
-	body.Rows, body.More = body.Rows[:min(len(body.Rows), pageSize)], len(body.Rows) > pageSize
+	l, err := v.look(ctx)
+	if err != nil {
+		return err
+	}
+	body := struct {
+		Rows []letterRow
+		More bool
+	}{l.rowsOf(found[:min(len(found), pageSize)]), len(found) > pageSize}
 	command := v.command(append(flags("dead list"), selection.Flags()...)...)
 	return v.show(ctx, "holding", page{Title: "Dead letters that hold their key", Commands: []string{command}, Body: body})
 }
@@ -183,12 +216,17 @@ func (v *visit) letter(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	l, err := v.look(ctx)
+	if err != nil {
+		return err
+	}
 	body := struct {
 		store.StoredLetter
+		Type    string
 		Outlook outlook
 		Moments []triage.Moment
 		Hidden  *hidden
-	}{StoredLetter: forecasts[0].Letter}
+	}{StoredLetter: forecasts[0].Letter, Type: l.contracts.TypeOfWhole(forecasts[0], letter.Payload)}
 	share := triage.Shares(forecasts)[0]
 	named := repair.Letters{IDs: [][16]byte{id}, Selection: triage.Selection{Prospect: share.Prospect, Until: body.LastAt}}
 	if body.Outlook, err = v.outlook(ctx, share, named, map[string]string{"letter": id.String()}); err != nil {
@@ -213,7 +251,7 @@ func (v *visit) letter(ctx context.Context) error {
 		return err
 	}
 	return v.show(ctx, "letter", page{
-		Title: cmp.Or(triage.PatternOf(letter), string(letter.Class)), Commands: []string{v.command("dead", "show", id.String())}, Body: body,
+		Title: triage.CauseOf(letter), Commands: []string{v.command("dead", "show", id.String())}, Body: body,
 	})
 }
 

@@ -8,7 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/traffic"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -20,10 +22,15 @@ type look struct {
 	Troubles []trouble
 	// Deferrals has the consumers that have deferred messages.
 	Deferrals []store.Deferrals
-	pauses    triage.Pauses
-	reports   []store.Reported
-	counts    map[triage.Kind]int64
-	standings standing.Facts
+	// Flows has the consumers, and OutboxFlow the outbox.
+	Flows      []flow
+	OutboxFlow flow
+	Jobs       []triage.Job
+	contracts  triage.Contracts
+	pauses     triage.Pauses
+	reports    []store.Reported
+	counts     map[triage.Kind]int64
+	standings  standing.Facts
 	// mark is a digest of what needs attention. It does not include ages.
 	mark string
 }
@@ -50,7 +57,7 @@ func (c *Console) look(ctx context.Context) (look, error) {
 		}
 		l.Deferrals = slices.DeleteFunc(l.Deferrals, func(one store.Deferrals) bool { return one.Messages == 0 })
 		facts := triage.Facts{Whole: l.Overview, Outbox: l.Outbox, Deferrals: l.Deferrals, Reports: l.reports}
-		if err := facts.Complete(ctx, c.roles); err != nil {
+		if err := l.complete(ctx, c.roles.WithContractsOnce(), &facts); err != nil {
 			return l, err
 		}
 		needs := facts.Needs()
@@ -65,6 +72,29 @@ func (c *Console) look(ctx context.Context) (look, error) {
 	})
 }
 
+// complete reads the other facts, and what shows the running system.
+func (l *look) complete(ctx context.Context, st *roles.Store, facts *triage.Facts) (err error) {
+	if err := facts.Complete(ctx, st); err != nil {
+		return err
+	}
+	if l.contracts, err = triage.ContractsOf(ctx, st); err != nil {
+		return err
+	}
+	counted, err := traffic.Load(ctx, st)
+	l.Flows, l.OutboxFlow = flowsOf(*facts, l.contracts, counted), flowOfOutbox(l.Outbox, counted, l.Now)
+	l.Jobs = triage.JobsOf(l.Now, l.reports)
+	return err
+}
+
+// recentLook is look, unless there is one that is younger than limit. age is how old the result is then.
+func (c *Console) recentLook(ctx context.Context, limit time.Duration) (l look, age time.Duration, err error) {
+	if last, age, there := c.looks.recent("", limit); there {
+		return last, age, nil
+	}
+	l, err = c.look(ctx)
+	return l, 0, err
+}
+
 // consumer returns the state of the named consumer or saga.
 func (l look) consumer(name string) (state store.ConsumerState, known bool) {
 	at := slices.IndexFunc(l.Consumers, func(one store.ConsumerState) bool { return one.Name == name })
@@ -74,8 +104,15 @@ func (l look) consumer(name string) (state store.ConsumerState, known bool) {
 	return l.Consumers[at], true
 }
 
-// IsPaused reports whether a consumer is paused.
-func (l look) IsPaused(name string) bool { return l.pauses.Has(name) }
+// LiveSagas counts the instances that are in progress.
+func (l look) LiveSagas() (count int64) {
+	for _, one := range l.Consumers {
+		if l.contracts[one.Name] == nil { // a receiver of commands keeps its results as instances
+			count += one.Sagas
+		}
+	}
+	return count
+}
 
 // Swept is when a part was swept last; zero for never.
 func (l look) Swept() (last time.Time) {
@@ -87,14 +124,6 @@ func (l look) Swept() (last time.Time) {
 	return last
 }
 
-// Ago formats a time relative to the snapshot.
-func (l look) Ago(at time.Time) string {
-	if at.IsZero() {
-		return "-"
-	}
-	return triage.Age(max(l.Now.Sub(at), time.Second)) + " ago"
-}
-
 // tab is an entry of the navigation.
 type tab struct {
 	Link, Name string
@@ -103,10 +132,14 @@ type tab struct {
 
 // tabs returns the navigation.
 func (c *Console) tabs(l look) []tab {
+	var deferred int64
+	for _, one := range l.Deferrals {
+		deferred += one.Messages
+	}
 	all := []tab{
-		{"./", "Now", int64(len(l.Troubles))}, {"letters", "Letters", l.counts[triage.DeadLetters]},
-		{"unknown", "Unknown", l.counts[triage.UnknownOutcomes]}, {"sagas", "Sagas", l.counts[triage.ParkedSagas]},
-		{"outbox", "Outbox", l.Outbox.Parked + l.Outbox.Dead}, {"consumers", "Consumers", int64(len(l.pauses))}, {"trail", "Trail", 0},
+		{"./", "Now", int64(len(l.Troubles))}, {"consumers", "Consumers", int64(len(l.pauses))}, {"letters", "Letters", l.counts[triage.DeadLetters]},
+		{"deferred", "Deferred", deferred}, {"unknown", "Unknown", l.counts[triage.UnknownOutcomes]}, {"sagas", "Sagas", l.counts[triage.ParkedSagas]},
+		{"jobs", "Jobs", 0}, {"outbox", "Outbox", l.Outbox.Parked + l.Outbox.Dead}, {"trail", "Trail", 0},
 	}
 	return slices.DeleteFunc(all, func(one tab) bool { return c.lacks(one.Link) != "" })
 }
@@ -121,7 +154,7 @@ func (l look) title() string {
 	return fmt.Sprint(len(l.Troubles), " things need attention")
 }
 
-// pulse notifies an open page that it is out of date. The page does not reload, so nothing moves under the pointer.
+// pulse tells an open page that it is out of date. A page that an operator is working on does not refresh itself.
 func (v *visit) pulse(ctx context.Context) error {
 	l, err := v.look(ctx)
 	if err != nil {

@@ -19,10 +19,12 @@ type heading struct {
 	Link, Label string
 }
 
-const seePaused = "See the paused consumers"
+const seePaused, seeDeferred, seeJobs = "See the paused consumers", "See the deferred messages", "See the jobs"
 
 var headings = map[triage.Kind]heading{
 	triage.UnknownOutcomes: {"unknown outcome", "unknown", "Find out what happened"},
+	triage.PaidUnbooked:    {"unbooked payment", "unknown", "See the payments"},
+	triage.OverdueSagas:    {"timed-out saga", "consumers", "See the consumers"},
 	triage.LateEffects:     {"late effect", "letters", "See the answers that show them"},
 	triage.LostMessages:    {Title: "The broker has deleted unread messages"},
 	triage.BacklogDrops:    {Title: "A backlog may outlast the broker's retention"},
@@ -38,18 +40,18 @@ var headings = map[triage.Kind]heading{
 	triage.DeadLetters:     {"dead letter", "letters", "See the causes"},
 	triage.HeldKeys:        {"held key", "list?holding=1", "See the letters that hold them"},
 	triage.StaleEntities:   {Title: "stuck version"},
-	triage.Unretried:       {Title: "No process retries deferred messages"},
-	triage.RetriesBehind:   {Title: "Retries of deferred messages are behind"},
-	triage.LongDeferred:    {Title: "Messages stay deferred"},
+	triage.Unretried:       {"No process retries deferred messages", "deferred", seeDeferred},
+	triage.RetriesBehind:   {"Retries of deferred messages are behind", "deferred", seeDeferred},
+	triage.LongDeferred:    {"Messages stay deferred", "deferred", seeDeferred},
 	triage.Braking:         {Title: "All messages of a consumer fail"},
-	triage.Lagging:         {Title: "Consumers are behind"},
-	triage.JobAbandoned:    {Title: "A job is not running"},
-	triage.JobHanging:      {Title: "A job hangs"},
-	triage.JobRetrying:     {Title: "A job keeps being retried"},
-	triage.JobFailed:       {Title: "A job has failed"},
+	triage.Lagging:         {"Consumers are behind", "consumers", "See the consumers"},
+	triage.JobAbandoned:    {"A job is not running", "jobs", seeJobs},
+	triage.JobHanging:      {"A job hangs", "jobs", seeJobs},
+	triage.JobRetrying:     {"A job keeps being retried", "jobs", seeJobs},
+	triage.JobFailed:       {"A job has failed", "jobs", seeJobs},
 	triage.NoRelay:         {"No relay is alive", "outbox", "See what waits"},
 	triage.SlowOutbox:      {"The outbox is slow", "outbox", "See what waits"},
-	triage.BlockedMessages: {"Outbox messages are held up", "outbox", "See what blocks the outbox"},
+	triage.BlockedMessages: {"Outbox messages are blocked", "outbox", "See what blocks the outbox"},
 	triage.HeldStream:      {Title: "Messages wait behind a transaction"},
 	triage.WrongClock:      {Title: "A clock is wrong"},
 	triage.Unswept:         {Title: "Clean-up is not running"},
@@ -92,7 +94,7 @@ func (c *Console) troubles(needs []triage.Need, outbox store.OutboxState, down [
 		}
 		switch {
 		case kind == triage.DeadMessages && len(down) == 0:
-			one.Where = plural(outbox.Parked, "other message") + " held up"
+			one.Where = plural(outbox.Parked, "other message") + " blocked"
 		case kind == triage.BlockedMessages && len(down) > 0:
 			one.Title, one.Then = outageOf(down), "Messages wait in the outbox, and none is lost. Fix this at the broker; the relay then publishes them by itself."
 		case kind == triage.DeadLetters:
@@ -151,5 +153,13 @@ func (v *visit) now(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return v.show(ctx, "now", page{Title: l.title(), Commands: []string{v.command("top")}, Body: v.runs.going()})
+	body := struct {
+		Runs  []*run
+		Flows []flow
+		More  bool
+	}{v.runs.going(), foremost(l.Flows), len(l.Flows) > mostFlows}
+	if v.roles.Operator != nil {
+		body.Flows = append(body.Flows, l.OutboxFlow)
+	}
+	return v.show(ctx, "now", page{Title: l.title(), Commands: []string{v.command("top")}, Body: body})
 }

@@ -62,5 +62,5 @@ func TestOutbox_AnUnavailableTopicIsNamedAndIsOneCause(t *testing.T) {
 
 func TestNow_TheLinkToTheCausesHasTheirCommand(t *testing.T) {
 	t.Parallel()
-	require.Contains(t, text(setup(t, brokenshop.Config{}).get("")), "See the causes oncebox dead causes")
+	require.Regexp(t, `drop them\. oncebox dead causes [^.]* See the causes`, text(setup(t, brokenshop.Config{}).get("")))
 }

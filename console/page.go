@@ -11,6 +11,7 @@ import (
 	"io"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/internal/text/visible"
 	"github.com/oncebox/oncebox/internal/triage"
+	"github.com/oncebox/oncebox/internal/triage/search"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -30,6 +32,9 @@ const (
 	// maxAsked is the most that a store takes or returns in one call.
 	maxAsked = 1000
 )
+
+// The seconds between two refreshes of a page, and of one that reads thousands of rows.
+const refreshEvery, refreshSlowly = 5, 20
 
 // visit is one request.
 type visit struct {
@@ -49,27 +54,28 @@ type page struct {
 	Title string
 	// Here is the page's URL, and Pulse the URL that its script polls for changes.
 	Here, Pulse string
+	// Every is how many seconds lie between two refreshes of the page, or 0 for none.
+	Every int
 	// At is when the store was asked. Commands show the same in a terminal.
 	At       time.Time
 	Commands []string
 	Body     any
-	// lookAge is how old the counts in its header may be, if nothing else depends on them. Counting can take ten
-	// times as long as a list.
+	// lookAge is how old the counts in its header may be, if nothing else depends on them.
 	lookAge time.Duration
 
 	Name, Who, Section string
 	Rights             []Action
 	Look               look
 	Tabs               []tab
-	HasOutbox          bool
 }
 
 func (c *Console) parse() (*template.Template, error) {
 	return template.New("").Funcs(template.FuncMap{
-		"age": triage.Age, "pattern": triage.Pattern, "masked": mask.Addresses, "words": repair.WordsFor, "cause": triage.PatternOf, "step": triage.StepOf, "instance": triage.InstanceOf, "link": link,
+		"age": triage.Age, "pattern": triage.Pattern, "masked": mask.Addresses, "words": repair.WordsFor, "cause": triage.CauseOf, "class": triage.ClassText, "step": triage.StepOf, "instance": triage.InstanceOf, "link": link,
 		"id": idOf, "short": short, "when": when, "number": number, "capped": capped, "plural": plural,
 		"split": strings.Split, "isFlag": regexp.MustCompile(`^--[a-z-]{1,20}$`).MatchString,
-		"sign": signOf, "path": func(sign string) string { return signs[sign] }, "place": place, "howToFind": howToFind,
+		"sign": signOf, "path": func(sign string) string { return signs[sign] }, "place": triage.PlaceOf, "howToFind": howToFind,
+		"join": strings.Join, "nextTry": triage.NextTry, "linkTo": linkTo, "signOfMatch": signOfMatch, "mayStillCome": func() string { return search.MayStillCome },
 		"retryAllDead": func() string { return c.order(repair.ChangeParked{Verb: repair.RetryParked, AllDead: true}) },
 		"releases":     func() bool { return triage.Releases(c.roles) },
 	}).ParseFS(files, "pages/*.html")
@@ -77,18 +83,24 @@ func (c *Console) parse() (*template.Template, error) {
 
 // show answers with a page.
 func (v *visit) show(ctx context.Context, name string, p page) (err error) {
-	if last, age, there := v.looks.recent("", p.lookAge); there {
-		p.Look, p.At = last, last.Now.Add(age)
-	} else if p.Look, err = v.look(ctx); err != nil {
+	var age time.Duration
+	if p.Look, age, err = v.recentLook(ctx, p.lookAge); err != nil {
 		return err
 	}
-	p.At, p.Pulse = cmp.Or(p.At, p.Look.Now), cmp.Or(p.Pulse, link("pulse", "seen", p.Look.mark))
+	p.At, p.Pulse = cmp.Or(p.At, p.Look.Now.Add(age)), cmp.Or(p.Pulse, link("pulse", "seen", p.Look.mark))
+	switch {
+	case v.route.method != http.MethodGet, name == "run": // the one can't be asked for again, and the other has its progress
+	case slices.Contains([]string{"letters", "cause", "trail"}, name):
+		p.Every = refreshSlowly
+	default:
+		p.Every = refreshEvery
+	}
 	return v.render(http.StatusOK, name, p)
 }
 
 func (v *visit) render(status int, name string, p page) error {
 	p.Name, p.Who, p.Rights, p.Section = v.config.Name, v.who, v.rights, v.route.section
-	p.Here, p.Tabs, p.HasOutbox = cmp.Or(p.Here, v.here()), v.tabs(p.Look), v.roles.Operator != nil
+	p.Here, p.Tabs = cmp.Or(p.Here, v.here()), v.tabs(p.Look)
 	var whole bytes.Buffer
 	for _, part := range []string{"top", name, "bottom"} {
 		if err := v.templates.ExecuteTemplate(&whole, part, p); err != nil {

@@ -48,7 +48,8 @@ func TestPages_TextStaysTextAndSecretsStayHidden(t *testing.T) {
 	require.Len(t, trail, len(revealed))
 
 	found := d.ask(http.MethodPost, "find", url.Values{"text": {"order-1"}}).Body.String()
-	require.Contains(t, text(found), "2 results billing"+markup+" · It has failed checkout"+markup+" · Saga, stuck at confirm")
+	require.Regexp(t, "2 results billing"+markup+" It is a dead letter .* checkout"+markup+" Saga, stuck at confirm", text(found))
+	require.NotContains(t, found, "<mark")
 	require.NotContains(t, found, "order-1")
 	require.Contains(t, d.ask(http.MethodPost, "find", url.Values{"text": {brokenshop.Address}}).Body.String(), "No results")
 	require.Equal(t, []string{"# not shown: a name has characters that are not safe to paste"}, brokenshop.Commands(d.get("list?topic=a%0Ab")))

@@ -40,17 +40,17 @@ func TestRedrive_ActsOnWhatWasShownOrNotAtAll(t *testing.T) {
 	require.NoError(t, d.StopRelay(t.Context()))
 	d.send(one, http.StatusConflict)
 	require.NoError(t, d.StartRelay(t.Context()))
-	d.press(one, "1 took effect")
+	d.press(one, "1 handled")
 
 	rest := d.form(d.cause("address"), "Redrive 2")
 	d.exec(`UPDATE oncebox.inbox SET failed = true WHERE claim_id = (SELECT claim_id` + newestOfBilling)
 	d.exec(`UPDATE oncebox.dead_letter SET last_at = now() WHERE id = (SELECT id` + newestOfBilling)
 	result := d.send(rest, http.StatusSeeOther)
 	require.Equal(t, result, d.send(rest, http.StatusSeeOther), "a second click leads to the result of the first")
-	d.await(result, "2 took effect")
+	d.await(result, "2 handled")
 	require.EqualValues(t, 3, d.Billed.Load())
 	require.Contains(t, text(d.cause("address")), "1 will run", "what came later is left")
-	require.Contains(t, text(d.get("trail")), "operator: it is fixed 3 took effect")
+	require.Contains(t, text(d.get("trail")), "operator: it is fixed 3 handled")
 	d.press(d.form(d.cause("no tariff"), "Redrive 1"), "1 came back")
 }
 
@@ -60,7 +60,7 @@ func TestRedrive_BeginsWithTheLetterThatFailedFirst(t *testing.T) {
 	d.exec(`UPDATE oncebox.dead_letter SET metadata = metadata || '{"oncebox_redrive": "first=2020-01-01T00:00:00Z"}' WHERE id = (SELECT id` + newestOfBilling)
 	one := d.form(d.cause("address"), "Redrive 3")
 	one.Set("one", "1")
-	d.press(one, "1 took effect")
+	d.press(one, "1 handled")
 	require.Empty(t, d.db.Counts(t, `SELECT id::text, 1 FROM %s WHERE metadata ? 'oncebox_redrive'`, "dead_letter"))
 }
 
@@ -107,6 +107,6 @@ func TestRedrive_AsNewNeedsTheNameAndRepeatsAnIntentOnce(t *testing.T) {
 			}
 		}
 	}
-	d.press(again, "Left alone: 3 that had changed since you looked. 3 took effect")
+	d.press(again, "Left alone: 3 that had changed since you looked. 3 handled")
 	require.EqualValues(t, 3, d.Billed.Load())
 }

@@ -21,10 +21,10 @@ func TestResolve_SettlesRecordAndLetterByOnePress(t *testing.T) {
 	t.Parallel()
 	d := setup(t, brokenshop.Config{Unknown: 6})
 	for i, one := range [][3]string{
-		{"Record as done", "1 of 1 letter dropped", "It has taken effect"},
+		{"Record as done", "1 of 1 letter dropped", "It was handled"},
 		{"Record as failed", "1 of 1 letter dropped", "It has failed"},
-		{"Let it run", "1 took effect", "It has taken effect"},
-		{"Run it again", "1 took effect", "It has taken effect"},
+		{"Let it run", "1 handled", "It was handled"},
+		{"Run it again", "1 handled", "It was handled"},
 	} {
 		order := fmt.Sprint("renewal-", i+1)
 		f := d.form(d.get(d.find(order)), one[0])
@@ -71,7 +71,7 @@ func TestResolve_FinishesManyPaymentsByOnePress(t *testing.T) {
 	d.exec(`UPDATE oncebox.provider_key SET first_at = first_at - interval '2 days' WHERE claim_id = (SELECT claim_id FROM oncebox.provider_key LIMIT 1)`)
 	d.send(stale, http.StatusConflict)
 
-	d.press(d.form(d.get("unknown"), "Finish 4 payments"), "4 took effect")
+	d.press(d.form(d.get("unknown"), "Finish 4 payments"), "4 handled")
 	for i := range 5 {
 		require.Equal(t, 1, d.Stripe.Charges()[fmt.Sprint("renewal-", i+1)])
 	}

@@ -8,14 +8,16 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// lacks returns the role that a section of the navigation needs, if the store lacks it.
+// lacks returns the role that a section of the navigation or a pause needs, if the store lacks it.
 func (c *Console) lacks(section string) (role string) {
 	switch {
 	case section == "sagas" && c.roles.Sagas == nil:
 		return "store.Sagas"
 	case section == "outbox" && c.roles.Operator == nil:
 		return "store.Operator"
-	case section == "consumers" && c.roles.Lifecycle == nil:
+	case section == "deferred" && c.roles.DeferralReader == nil:
+		return "store.DeferralReader"
+	case section == "pause" && c.roles.Lifecycle == nil:
 		return "store.Lifecycle"
 	}
 	return ""

@@ -33,8 +33,9 @@ func TestRoles_PagesWhoseRoleTheStoreLacksAreLeftOut(t *testing.T) {
 	now := d.get("")
 	require.Empty(t, link(now, "Sagas"))
 	require.Empty(t, link(now, "Outbox"))
-	require.NotContains(t, text(now), "relays alive")
+	require.NotContains(t, text(now), "alive")
 	require.Contains(t, brokenshop.Commands(now), "oncebox top")
+	require.Contains(t, text(d.get("consumers")), "billing")
 	d.get("unknown")
 	d.get("trail")
 
@@ -48,12 +49,12 @@ func TestRoles_PagesWhoseRoleTheStoreLacksAreLeftOut(t *testing.T) {
 	}{
 		{http.MethodGet, "sagas", nil, "lacks the role store.Sagas"},
 		{http.MethodPost, "decide-saga", nil, "lacks the role store.Sagas"},
-		{http.MethodGet, "consumers", nil, "lacks the role store.Lifecycle"},
+		{http.MethodGet, "deferred", nil, "lacks the role store.DeferralReader"},
 		{http.MethodPost, "pause", nil, "lacks the role store.Lifecycle"},
 		{http.MethodGet, "outbox", nil, "lacks the role store.Operator"},
 		{http.MethodPost, "repair-outbox", nil, "lacks the role store.Operator"},
 		{http.MethodPost, redrive.action, redrive.Values, "lacks the role store.Operator"},
-		{http.MethodGet, "story?id=" + id, nil, "Nothing is known under this id"},
+		{http.MethodGet, "story?id=" + id, nil, "Nothing is stored under this id"},
 	} {
 		answer := d.ask(c.method, c.address, c.fields)
 		require.Equal(t, http.StatusNotFound, answer.Code, c.address)

@@ -30,18 +30,6 @@ type halt struct {
 	NoChoice string
 }
 
-// place describes an instance's status and step.
-func place(state store.SagaState) string {
-	status := strings.ReplaceAll(strings.ToLower(string(state.Status)), "_", " ")
-	switch {
-	case state.Step == "":
-		return status
-	case state.Undoing:
-		return status + " at undo " + state.Step
-	}
-	return status + " at " + state.Step
-}
-
 func (v *visit) halt(ctx context.Context, alike []store.Saga) (halt, error) {
 	h := halt{Saga: alike[0], Instances: alike}
 	if h.Status.Ended() {
@@ -66,7 +54,7 @@ func (v *visit) halt(ctx context.Context, alike []store.Saga) (halt, error) {
 		verb := choice.Action.(repair.DecideSagas).Verb
 		words := sagaWords[verb]
 		h.Offers = append(h.Offers, v.offer(offer{
-			Action: DecideSaga, Label: fmt.Sprintf(words.label, plural(len(alike), "saga")), Then: words.then + " Leads to: " + place(verb.Choice(choices).State) + ".",
+			Action: DecideSaga, Label: fmt.Sprintf(words.label, plural(len(alike), "saga")), Then: words.then + " Leads to: " + triage.PlaceOf(verb.Choice(choices).State) + ".",
 			Fields:   map[string]string{"verb": string(verb), "ids": strings.Join(ids, " "), "revisions": strings.Join(revisions, " ")},
 			Commands: []string{v.order(choice.Action)},
 		}))
@@ -147,7 +135,7 @@ func (v *visit) saga(ctx context.Context) error {
 	if body.Hidden, err = v.hide(ctx, "saga", id.String(), v.command("saga", "show", id.String(), "--data"), what, texts); err != nil {
 		return err
 	}
-	return v.show(ctx, "saga", page{Title: found.Name + ": " + place(found.SagaState), Commands: []string{v.command("saga", "show", id.String())}, Body: body})
+	return v.show(ctx, "saga", page{Title: found.Name + ": " + triage.PlaceOf(found.SagaState), Commands: []string{v.command("saga", "show", id.String())}, Body: body})
 }
 
 func (v *visit) decideSagas(ctx context.Context) error {

@@ -48,6 +48,9 @@ func when(at time.Time) string {
 	return at.UTC().Format(layout)
 }
 
+// ago formats a time before now.
+func ago(now, at time.Time) string { return triage.Age(max(now.Sub(at), time.Second)) + " ago" }
+
 // number formats an integer with thousands separators.
 func number(count any) string {
 	text := fmt.Sprint(count)

@@ -92,6 +92,10 @@ func (v *visit) storyOf(ctx context.Context, id dedup.ClaimID) error {
 	if err != nil {
 		return err
 	}
+	l, err := v.look(ctx)
+	if err != nil {
+		return err
+	}
 	body := struct {
 		triage.Story
 		ID       dedup.ClaimID
@@ -99,9 +103,10 @@ func (v *visit) storyOf(ctx context.Context, id dedup.ClaimID) error {
 		Doubt    *doubt
 		Offers   []offer
 		Hidden   *hidden
-	}{Story: story, ID: id}
+		Rows     []letterRow
+	}{Story: story, ID: id, Rows: l.rowsOf(story.Letters)}
 	if len(story.Moments()) == 0 {
-		return refusal{http.StatusNotFound, "Nothing is known under this id: it was never handled, or its retention is over."}
+		return refusal{http.StatusNotFound, "Nothing is stored under this id, which may have been forgotten since. Find takes the key of a message too."}
 	}
 	if story.Standing.Claim != nil {
 		body.Consumer = story.Standing.Claim.Consumer
@@ -124,28 +129,10 @@ func (v *visit) storyOf(ctx context.Context, id dedup.ClaimID) error {
 			return err
 		}
 	}
-	title := stateOf(story.Standing)
-	if len(story.Deferred) > 0 && story.Standing.Claim == nil && (story.Record == nil || story.Record.Record.Released) {
-		title, body.Consumer = "It is deferred", story.Deferred[0].Consumer
+	if len(story.Deferred) > 0 && body.Consumer == "" {
+		body.Consumer = story.Deferred[0].Consumer
 	}
-	return v.show(ctx, "story", page{Title: title, Commands: []string{v.command("story", id.String())}, Body: body})
-}
-
-// stateOf describes an intent's state.
-func stateOf(known store.Standing) string {
-	switch held, result := known.Record, triage.ResultOf(known); {
-	case held != nil && held.Record.Unresolved(held.Now, 0):
-		return "Outcome unknown: it may have taken effect"
-	case result == triage.TookEffect:
-		return "It has taken effect"
-	case result == triage.CameBack:
-		return "It has failed"
-	case held == nil:
-		return "It is not claimed now"
-	case held.Record.Released:
-		return "It runs with its next delivery"
-	}
-	return "It is in progress"
+	return v.show(ctx, "story", page{Title: story.State(), Commands: []string{v.command("story", id.String())}, Body: body})
 }
 
 // howToFind says how a payment is found at a provider; empty for one without a profile of ours.

@@ -92,7 +92,7 @@ func TestDemo_LinksOnlyWhatItUses(t *testing.T) {
 	tags := regexp.MustCompile(`-tags '([^']+)'`).FindStringSubmatch(planned(t, "demo"))
 	require.Len(t, tags, 2)
 	linked := output(t, nil, "go", "list", "-tags", tags[1], "-deps", "./orders", "../test/env")
-	for _, unused := range []string{"franz-go", "amqp091", "go-redis", "watermill-sql", "sqlqueue", "mongo-driver", "aws-sdk", "brokenshop"} {
+	for _, unused := range []string{"franz-go", "amqp091", "go-redis", "watermill-sql", "sqlqueue", "mongo-driver", "aws-sdk", "openshop"} {
 		require.NotContains(t, linked, unused)
 	}
 }

@@ -12,14 +12,14 @@ import (
 
 	"github.com/oncebox/oncebox/console"
 	"github.com/oncebox/oncebox/internal/reach/loopback"
-	"github.com/oncebox/oncebox/internal/testing/brokenshop"
+	"github.com/oncebox/oncebox/internal/testing/openshop"
 )
 
 // showConsole serves a console until ctx ends. The demo leaves nothing to repair, so the console shows a separate shop.
-// Its consumers and relay are running and most causes are fixed, so a redrive takes effect.
+// Its customers keep ordering, and most causes of its troubles are fixed, so a redrive takes effect.
 func showConsole(ctx context.Context, dsn string, out io.Writer) (err error) {
-	fmt.Fprintln(out, "\nconsole: a small shop has a bad night …")
-	db, err := openPostgres(ctx, dsn, fmt.Sprint("shop_", time.Now().UnixMilli()), 0)
+	fmt.Fprintln(out, "\nconsole: a small shop opens, and not all goes well …")
+	db, err := openPostgres(ctx, dsn, fmt.Sprint("shop_", time.Now().UnixMilli()), 12)
 	if err != nil {
 		return err
 	}
@@ -28,23 +28,22 @@ func showConsole(ctx context.Context, dsn string, out io.Writer) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, db.drop(context.WithoutCancel(ctx))) }()
-	st := db.st
-	shop, err := brokenshop.Open(ctx, st, brokenshop.Config{Letters: 365})
+	shop, err := openshop.Open(ctx, db.pool, db.schema)
 	if err != nil {
 		return err
 	}
 	defer shop.Close()
-	pages, err := console.New(st, console.Config{
-		Name: "demo shop", Keyers: shop.Keyers,
-		Who: func(*http.Request) string { return "operator" },
-		May: func(string, console.Action) bool { return true },
+	pages, err := console.New(shop.Store, console.Config{
+		Name: "demo shop",
+		Who:  func(*http.Request) string { return "operator" },
+		May:  func(string, console.Action) bool { return true },
 	})
 	if err != nil {
 		return err
 	}
 	defer pages.Close()
 	return loopback.Serve(ctx, 0, pages, func(link string) error {
-		_, err := fmt.Fprintf(out, "console: open this link, which works once; Ctrl-C ends the demo\n%s\n", link)
+		_, err := fmt.Fprintf(out, "console: try to find order 17, or 23\nconsole: open this link, which works once; Ctrl-C ends the demo\n%s\n", link)
 		return err
 	})
 }

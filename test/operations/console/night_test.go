@@ -98,7 +98,7 @@ func (n night) mend(o *operator, script bool) {
 	require.Contains(t, o.reads(), n.Stripe.Books()[0].Key)
 	o.unfold("I can't tell")
 	o.confirm("no access", "Run it again")
-	o.await("1 took effect", !script)
+	o.await("1 handled", !script)
 	require.Equal(t, [2]int{2, 1}, [2]int{n.Stripe.Calls()["renewal-1"], n.Stripe.Charges()["renewal-1"]}, "two calls, one charge")
 
 	o.open("")
@@ -111,7 +111,7 @@ func (n night) mend(o *operator, script bool) {
 	o.click("address # is not valid")
 	require.Contains(t, o.reads(), "3 will run")
 	o.confirm("fixed", "Redrive 3 letters")
-	o.await("3 took effect", !script)
+	o.await("3 handled", !script)
 
 	o.open("")
 	o.await("1 thing needs attention 3 dead letters", true)

@@ -14,10 +14,12 @@ import (
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/console"
 	"github.com/oncebox/oncebox/internal/testing/brokenshop"
+	"github.com/oncebox/oncebox/internal/testing/openshop"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/kit/browser"
@@ -45,6 +47,27 @@ func setup(t *testing.T, config *brokenshop.Config) night {
 		require.NoError(t, err)
 		t.Cleanup(n.Close)
 	}
+	return n.withConsole(t)
+}
+
+// openShop is a typed service whose customers keep ordering. The result has only its store and its pages.
+func openShop(t *testing.T) night {
+	t.Helper()
+	db := pgtest.Migrated(t)
+	return openShopIn(t, db.PoolFor("shop", openshop.Widen), db.Schema)
+}
+
+func openShopIn(t *testing.T, pool *pgxpool.Pool, schema string) night {
+	t.Helper()
+	shop, err := openshop.Open(t.Context(), pool, schema)
+	require.NoError(t, err)
+	t.Cleanup(shop.Close)
+	return night{Shop: &brokenshop.Shop{}, store: shop.Store}.withConsole(t)
+}
+
+func (n night) withConsole(t *testing.T) night {
+	t.Helper()
+	var err error
 	n.pages, err = console.New(n.store, console.Config{
 		Name: "shop", Keyers: n.Keyers, Timeout: patience,
 		Who: func(*http.Request) string { return "operator" }, May: func(string, console.Action) bool { return true },
@@ -146,6 +169,25 @@ func (o *operator) click(begins string) {
 	answer, err := chromedp.RunResponse(o.tab, o.reach("main a, main button", begins))
 	require.NoError(o.t, err)
 	require.EqualValues(o.t, http.StatusOK, answer.Status, o.reads())
+	o.clicks++
+}
+
+// visit follows a link of the navigation.
+func (o *operator) visit(tab string) {
+	o.t.Helper()
+	_, err := chromedp.RunResponse(o.tab, o.reach("nav a", tab))
+	require.NoError(o.t, err)
+	o.clicks++
+}
+
+// find types into the box of the header, which takes a click, and presses Enter.
+func (o *operator) find(key string) {
+	o.t.Helper()
+	if into := o.reach("[type=search]", ""); !o.keyboard {
+		require.NoError(o.t, chromedp.Do(o.tab, into))
+	}
+	_, err := chromedp.RunResponse(o.tab, chromedp.KeyEvent(key+"\r"))
+	require.NoError(o.t, err)
 	o.clicks++
 }
 

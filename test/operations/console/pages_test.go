@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -36,9 +35,7 @@ func (o *operator) tour(see func(name string)) {
 	see("run")
 	o.open("trail")
 	see("trail")
-	require.NoError(o.t, chromedp.Do(o.tab, o.reach("[type=search]", "")))
-	_, err := chromedp.RunResponse(o.tab, chromedp.KeyEvent("order-1\r"))
-	require.NoError(o.t, err)
+	o.find("order-1")
 	see("find")
 }
 

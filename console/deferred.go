@@ -1,0 +1,46 @@
+package console
+
+import (
+	"context"
+	"slices"
+
+	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/triage"
+	"github.com/oncebox/oncebox/store"
+)
+
+// deferred is the page of the messages that wait for a retry: their counts, and the first of each key.
+func (v *visit) deferred(ctx context.Context) error {
+	l, err := v.look(ctx)
+	if err != nil {
+		return err
+	}
+	var body struct {
+		Consumer string
+		Sums     []store.Deferrals
+		Lanes    []store.DeferredLane
+		More     bool
+		Retries  []string
+	}
+	body.Consumer = v.form.Get("consumer")
+	if _, known := l.consumer(body.Consumer); !known && body.Consumer != "" {
+		return errNoConsumer
+	}
+	body.Sums = slices.DeleteFunc(slices.Clone(l.Deferrals), func(one store.Deferrals) bool { return body.Consumer != "" && one.Consumer != body.Consumer })
+	if v.roles.LaneLister != nil {
+		if body.Lanes, err = triage.LanesOf(ctx, v.roles, body.Consumer, pageSize+1); err != nil {
+			return err
+		}
+	}
+	body.Lanes, body.More = body.Lanes[:min(len(body.Lanes), pageSize)], len(body.Lanes) > pageSize
+	var count int64
+	for _, one := range body.Sums {
+		if count += one.Messages; one.Keys > one.Held && len(body.Retries) < maxNamed {
+			body.Retries = append(body.Retries, v.order(repair.RetryDeferred{Consumer: one.Consumer}))
+		}
+	}
+	return v.show(ctx, "deferred", page{
+		Title: headline(max(count, int64(len(body.Lanes))), "deferred message"), Body: body,
+		Commands: []string{v.command(flags("deferred list", "consumer", body.Consumer)...)},
+	})
+}
