@@ -55,7 +55,7 @@ func TestAdvice_ForEachForecastIsACommand(t *testing.T) {
 			cause := triage.Cause{ID: triage.CauseID(one.Letter), Consumer: "billing", First: time.Now(), Last: time.Now()}
 			which := repair.Letters{Selection: cause.Selection(prospect)}
 			accepts(t, repair.ForLetter(st, one, triage.Undoing{}).Action)
-			require.NotContains(t, repair.LetterText(repair.ForLetter(st, one, triage.Undoing{})), `--why ""`)
+			require.NotContains(t, repair.LetterText(repair.ForLetter(st, one, triage.Undoing{}), one.Letter), `--why ""`)
 			accepts(t, repair.ForCause(st, one, which).Action)
 			for _, action := range repair.LetterActions(st, one, which) {
 				accepts(t, action)

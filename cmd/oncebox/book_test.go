@@ -136,7 +136,7 @@ func TestRecordsRepeat_ParksWhatALaterVersionHasPassed(t *testing.T) {
 	require.Equal(t, []string{"a2"}, b.booked)
 	require.Len(t, b.keysOf("a1"), 1)
 	out, _ := b.do(0, "records", "list")
-	require.Contains(t, out, "unresolved: stale")
+	require.Contains(t, out, "unknown: stale")
 	out, _ = b.do(0, "dead", "causes")
 	require.Contains(t, out, "1 will stay: a later version was applied")
 	require.Contains(t, b.repeat(1, "a1"), "a later version")

@@ -21,7 +21,7 @@ func TestClaims_OneIsFoundByItsKeyAndForgotten(t *testing.T) {
 	out, _ = b.given("secret-1", 0, "claims", "forget", "--consumer", "billing", "--why", "the shop was restored")
 	require.Contains(t, out, "forgotten")
 	_, errOut := b.do(cli.StatusFailed, "claims", "show", id)
-	require.Contains(t, errOut, "it was never handled")
+	require.Contains(t, errOut, "it is not handled, or is forgotten")
 	b.finish("secret-1")
 }
 

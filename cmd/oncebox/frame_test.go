@@ -155,8 +155,10 @@ func TestHelp_MentionsCompletionAndExitStatuses(t *testing.T) {
 func TestHelp_EachCommandIsInOneOfFourGroups(t *testing.T) {
 	t.Parallel()
 	_, out, _ := execute(t, "", "--help")
-	require.Regexp(t, `(?s)\nLook:\n.*  top .*\nRepair:\n.*  dead .*\nSet up:\n.*  migrate .*\nDevelop:\n.*  design `, out)
-	require.NotContains(t, out, "Additional Commands")
+	require.Regexp(t, `(?s)\nEvery day:\n.*  dead .*\nWhen .*:\n.*  saga .*\nRare repairs:\n.*  sweep .*\nSet up and develop:\n.*  migrate `, out)
+	for _, one := range rootCommand().Commands() {
+		require.Contains(t, out, "\n  "+one.Name()+" ")
+	}
 }
 
 func TestHelp_ListsASwitchByItsNameAlone(t *testing.T) {

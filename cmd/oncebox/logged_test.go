@@ -47,8 +47,8 @@ func (j *journal) Write(line []byte) (int, error) {
 
 // line is a line of the log.
 type line struct {
-	Level, Msg, Consumer, Topic, Class, Claim, Letter, Next string
-	Attempts                                                int
+	Level, Msg, Consumer, Topic, Class, Claim, Letter, Cause, Next string
+	Attempts                                                       int
 }
 
 // lines are those since the last call.
@@ -115,6 +115,7 @@ func TestLog_AMessageThatIsGivenUpIsOneLineWithTheCommandThatShowsIt(t *testing.
 		require.Equal(t, string(one.class), lines[0].Class)
 		require.Equal(t, one.attempts, lines[0].Attempts, "%+v", lines[0])
 		require.Equal(t, one.order == "", lines[0].Claim == "", "%+v", lines[0])
+		require.Regexp(t, `no account of #$|^key: metadata "order"|^outcome of this intent is unknown`, lines[0].Cause)
 		shown := log.follow(lines[0])
 		for _, fact := range []string{lines[0].Consumer, lines[0].Letter, lines[0].Class} {
 			require.Contains(t, shown, fact)

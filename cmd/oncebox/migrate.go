@@ -115,6 +115,8 @@ func migrateGrantsCommand() *cobra.Command {
 	}
 	command.Flags().String("role", "", "exact name of the role; case and quotes are part of it")
 	command.Flags().StringSlice("for", []string{string(store.UseService), string(store.UseRelay), string(store.UseSweeper)}, "uses of the role, separated by commas")
+	uses := []string{"service", "relay", "sweeper", "reader", "operator", "eraser", "migrator"}
+	_ = command.RegisterFlagCompletionFunc("for", cobra.FixedCompletions(uses, cobra.ShellCompDirectiveNoFileComp)) // the flag is there
 	return command
 }
 

@@ -36,7 +36,8 @@ func TestNames_NobodyHasHandledItIsNotSaidOfAConsumerThatThereIsNot(t *testing.T
 		_, errOut := b.given("1", cli.StatusWrongUse, append(args, "--consumer", "biling")...)
 		require.Contains(t, errOut, "there are: billing\n")
 		_, errOut = b.given("2", cli.StatusFailed, append(args, "--consumer", "billing")...)
-		require.Contains(t, errOut, "it was never handled")
+		require.Contains(t, errOut, "`oncebox story` searches every type")
+		require.NotContains(t, errOut, "never handled")
 		require.Contains(t, errOut, "--at")
 	}
 }

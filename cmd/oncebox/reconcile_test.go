@@ -130,7 +130,7 @@ func TestReconcile_ADeclinedPaymentCompletesNoOrder(t *testing.T) {
 	b.do(0, "reconcile", "--provider", "stripe", "--export", exportFile(t, "idempotency_key,took_effect\nsecret-declined,false\n"), "--apply", "--why", "x")
 	b.do(0, "reconcile", "--provider", "stripe", "--export", exportFile(t, "idempotency_key,Status\nsecret-declined,Failed\n"), "--apply", "--why", "x")
 	out, _ := b.do(0, "records", "list")
-	require.Contains(t, out, "unresolved")
+	require.Contains(t, out, "billing   unknown")
 }
 
 func TestReconcile_APaymentAndItsChargeAreOneEffect(t *testing.T) {
@@ -204,7 +204,7 @@ func TestReconcile_AnExportThatBreaksOffCompletesNothing(t *testing.T) {
 	_, errOut := b.do(cli.StatusFailed, "reconcile", "--provider", "stripe", "--export", export, "--apply", "--why", "x")
 	require.Contains(t, errOut, "line 3: wrong number of fields")
 	out, _ := b.do(0, "records", "list")
-	require.Contains(t, out, "unresolved")
+	require.Contains(t, out, "billing   unknown")
 }
 
 // referenceOf is what the handler of an intent gets for its charge.

@@ -49,7 +49,7 @@ func TestRoles_CommandsRunOnTheMemoryStore(t *testing.T) {
 		{"outbox reset --who ann --why restored", 0, "reset; start the relays"},
 		{"sweep", 0, "done"},
 		{"claims forget " + id + " --who ann --why test", 0, "forgotten"},
-		{"claims show " + id, cli.StatusFailed, "never handled"},
+		{"claims show " + id, cli.StatusFailed, "is forgotten"},
 	} {
 		status, out, errOut := executeOn(t, st, strings.Fields(step.line)...)
 		require.Equal(t, step.status, status, "%s: %s", step.line, errOut)

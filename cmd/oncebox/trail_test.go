@@ -58,7 +58,7 @@ func TestRecords_RepeatKeepsTheTimeOfTheFirstCall(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, before, after)
 	out, _ := b.given("1", 0, "story", "--consumer", "billing")
-	require.Regexp(t, `(?s)Claimed by billing.*Called stripe: POST /charges, 1×, outcome unknown.*repeat by operator: can't tell`, out)
+	require.Regexp(t, `(?s)Begun by billing.*Called stripe: POST /charges, 1×, outcome unknown.*repeat by operator: can't tell`, out)
 	b.given("3", 1, "story", "--consumer", "billing")
 }
 

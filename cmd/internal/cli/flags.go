@@ -43,7 +43,9 @@ func watchUse(command *cobra.Command, began func()) {
 // wrongFlag names the invalid flag. It echoes no value, and an unknown flag only if that is close to a known one:
 // anything else may be a key.
 func wrongFlag(command *cobra.Command, err error) error {
-	if wrong, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
+	if wrong, ok := errors.AsType[*pflag.InvalidValueError](err); ok && wrong.GetFlag().Value.Type() == "duration" {
+		return WrongUse("--%s does not take this value; it is a length of time, as in 90s, 12h or 30d", wrong.GetFlag().Name)
+	} else if ok {
 		return WrongUse("--%s does not take this value; see `%s --help`", wrong.GetFlag().Name, command.CommandPath())
 	}
 	if wrong, ok := errors.AsType[*pflag.ValueRequiredError](err); ok {
@@ -128,6 +130,18 @@ func NoArguments(command *cobra.Command, args []string) error {
 		return WrongUse("takes no arguments; see `%s --help`", command.CommandPath())
 	}
 	return nil
+}
+
+// Lists lets a command that prints a list take the word list, as those do that have it as a subcommand.
+func Lists(command *cobra.Command) *cobra.Command {
+	command.Args = func(command *cobra.Command, args []string) error {
+		if len(args) > 0 && args[0] == "list" {
+			args = args[1:]
+		}
+		return NoArguments(command, args)
+	}
+	command.ValidArgsFunction = cobra.FixedCompletions([]string{"list"}, cobra.ShellCompDirectiveNoFileComp)
+	return command
 }
 
 // OneOf reads a flag that is empty or one of some words.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/stored/typedkey"
@@ -43,8 +44,7 @@ func (s *Session) Knows(ctx context.Context, name string) error {
 	return WrongUse("no consumer or saga has this name; there are: %s", strings.Join(slices.Compact(names), ", "))
 }
 
-// Explain adds to ErrNoClaim why a lookup by key can miss an intent that was handled, since operators act on "never
-// handled".
+// Explain adds to ErrNoClaim why a lookup by key can miss an intent that was handled, since operators act on that.
 func (k *KeyFlags) Explain(ctx context.Context, s *Session, args []string, err error) error {
 	if len(args) > 0 || !errors.Is(err, store.ErrNoClaim) {
 		return err
@@ -52,7 +52,8 @@ func (k *KeyFlags) Explain(ctx context.Context, s *Session, args []string, err e
 	if unknown := s.Knows(ctx, k.consumer); unknown != nil {
 		return unknown
 	}
-	return fmt.Errorf("%w; if its consumer's keys have a scope or a stable time, give --scope or --at; in a service give --type, and in a cqrs group --group-type", err)
+	return fmt.Errorf("%w; `oncebox story` searches every type of a service. Here, give --type, or in a cqrs group --group-type; "+
+		"if the keys have a scope or a stable time, give --scope or --at", err)
 }
 
 // ByKeyOrID is the help text on identifying a claim.
@@ -65,12 +66,14 @@ type KeyFlags struct {
 	consumer, scope, at string
 	typ, groupType      string
 	shadow              bool
+	flags               *pflag.FlagSet
 }
 
 // Add adds the flags to a command.
 func (k *KeyFlags) Add(to *cobra.Command) {
+	k.flags = to.Flags()
 	to.Flags().StringVar(&k.consumer, "consumer", "", "name of the key's consumer (required with a key)")
-	to.Flags().StringVar(&k.scope, "scope", dedup.Global, "scope of the key")
+	to.Flags().StringVar(&k.scope, "scope", dedup.Global, "scope of the key, such as its tenant")
 	to.Flags().StringVar(&k.at, "at", "", "stable time of the key, as in 2026-01-02T15:04:05.678Z")
 	to.Flags().BoolVar(&k.shadow, "shadow", false, "use the claim id of observe mode")
 	to.Flags().StringVar(&k.typ, "type", "", "type of the message, if a service takes the key from that; --scope is then its tenant")
@@ -81,17 +84,33 @@ func (k *KeyFlags) Add(to *cobra.Command) {
 
 // Claim reads a key from standard input and returns its claim id.
 func (k *KeyFlags) Claim(command *cobra.Command) (dedup.ClaimID, error) {
-	key, err := ReadKey(command, k.scope, k.at)
+	key, err := k.Key(command)
 	if err != nil {
 		return dedup.ClaimID{}, err
 	}
+	return k.ClaimOf(key)
+}
+
+// Consumer returns --consumer.
+func (k *KeyFlags) Consumer() string { return k.consumer }
+
+// Key reads a key from standard input, with the scope and the time of the flags.
+func (k *KeyFlags) Key(command *cobra.Command) (dedup.Key, error) {
+	if IsTerminal(command.InOrStdin()) {
+		PageOf(command).Note("type the key, and press Enter")
+	}
+	return ReadKey(command, k.scope, k.at)
+}
+
+// ClaimOf returns the claim id of a result of Key.
+func (k *KeyFlags) ClaimOf(key dedup.Key) (_ dedup.ClaimID, err error) {
 	switch {
 	case k.groupType != "":
 		if key, err = key.Canonical(); err != nil {
 			return dedup.ClaimID{}, err
 		}
 		key = typedkey.InGroup(k.groupType, key)
-	case k.typ != "" && command.Flags().Changed("scope"):
+	case k.typ != "" && k.flags.Changed("scope"):
 		key = typedkey.OfTenant(key.Scope, k.typ, key.ID)
 	case k.typ != "":
 		key = typedkey.InService(k.typ, key.ID)
@@ -114,7 +133,7 @@ func (k *KeyFlags) ClaimOr(command *cobra.Command, args []string) (dedup.ClaimID
 func ClaimNamed(text string) (dedup.ClaimID, error) {
 	id, err := dedup.ParseClaimID(text)
 	if err != nil {
-		return id, WrongUse("the argument is not a claim id, which is a UUID; a key is never an argument: `oncebox keys id` reads it from standard input")
+		return id, WrongUse("the argument is not a claim id, which is a UUID; a key is never an argument: `printf KEY | oncebox story` finds it, and `oncebox keys id` gives its claim id")
 	}
 	return id, nil
 }

@@ -15,6 +15,7 @@ var namedRoles = []reflect.Type{
 	reflect.TypeFor[store.ConsumerRetiring](),
 	reflect.TypeFor[store.Contracts](),
 	reflect.TypeFor[store.DeferralOperator](),
+	reflect.TypeFor[store.DeferralReader](),
 	reflect.TypeFor[store.Expiring](),
 	reflect.TypeFor[store.Erasing](),
 	reflect.TypeFor[store.Forecasting](),

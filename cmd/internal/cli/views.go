@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -8,7 +9,12 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// StateOf returns a record's state as one word.
+// StateText is [StateOf] for people. They know "released" as what an operator does at the risk of a second charge.
+func StateText(state string) string {
+	return cmp.Or(map[string]string{"unresolved": "unknown", "released": "waiting", "owned": "running"}[state], state)
+}
+
+// StateOf returns a record's state as one word, for programs.
 func StateOf(one store.RecordState) string {
 	switch record := one.Record; {
 	case record.Unresolved(one.Now, 0):

@@ -48,9 +48,9 @@ type Own struct {
 func Root(own Own) *cobra.Command {
 	root := &cobra.Command{
 		Use: "oncebox", Short: "Message consumers that take effect once",
-		Long: "Inspect, clean up and repair oncebox's " + own.Keeps + ". Set " + own.Variable + " to your database.\n\n" +
-			"Exit status: 0 success, 1 failure, 2 usage error, 3 something is pending or needs attention.\n" +
-			"For shell completion, see `oncebox completion --help`.",
+		Long: "Set " + own.Variable + " to the database with oncebox's " + own.Keeps + ". `oncebox COMMAND --help` says more.\n" +
+			"`oncebox completion --help` sets your shell up, and `oncebox --version` names this release.\n" +
+			"Exit status: 0 success, 1 failure, 2 usage error, 3 something is pending or needs attention.",
 		SilenceUsage: true, SilenceErrors: true, Version: version(), Annotations: map[string]string{cli.VariableNote: own.Variable},
 	}
 	root.SetVersionTemplate("{{.Version}} for " + cli.StoreName(root) + "\n")
@@ -61,16 +61,20 @@ func Root(own Own) *cobra.Command {
 		}
 		root.AddCommand(commands...)
 	}
-	group("Look",
-		repair.ConsoleCommand(), own.Doctor, repair.StoryCommand(), top.StuckCommand(), top.Command(), repair.TrailCommand())
-	group("Repair",
-		repair.ClaimsCommand(), consumers.Command(), repair.DeadCommand(), repair.DeferredCommand(), erase.Command(), repair.JobsCommand(),
-		repair.OutboxCommand(), reconcile.Command(), repair.RecordsCommand(),
-		relay.Command(), repair.ResendCommand(), repair.RestoreCommand(), repair.SagaCommand(), repair.VersionsCommand())
-	group("Set up", keys.KeysetCommand(), own.Migrate, repair.SweepCommand())
-	group("Develop", append(own.Develop, keys.Command())...)
-	root.SetHelpCommandGroupID("Look")
-	root.SetCompletionCommandGroupID("Set up")
+	group("Every day",
+		repair.ConsoleCommand(), consumers.Command(), repair.DeadCommand(), repair.DeferredCommand(), own.Doctor, top.ListsJobs(repair.JobsCommand()),
+		repair.StoryCommand(), cli.Lists(top.StuckCommand()), top.Command())
+	group("When stuck or an alert sends you",
+		repair.OutboxCommand(), reconcile.Command(), repair.RecordsCommand(), repair.SagaCommand(), cli.Lists(repair.TrailCommand()))
+	group("Rare repairs",
+		repair.ClaimsCommand(), erase.Command(), relay.Command(), repair.ResendCommand(), repair.RestoreCommand(), repair.SweepCommand(), repair.VersionsCommand())
+	group("Set up and develop", append(own.Develop, keys.Command(), keys.KeysetCommand(), own.Migrate)...)
+	root.SetHelpCommandGroupID("Set up and develop")
+	root.SetCompletionCommandGroupID("Set up and develop")
+	root.SetHelpTemplate(rootHelp)
+	addExamples(root)
+	takeDays(root)
+	complete(root, fixedValues())
 	for path, why := range own.Refused {
 		refuse(find(root, path), why)
 	}
@@ -78,6 +82,13 @@ func Root(own Own) *cobra.Command {
 		refuse(find(root, "dead release"), "this store has an outbox: `oncebox dead redrive` lets the intent run again, and sends its message too")
 	}
 	return root
+}
+
+func takeDays(command *cobra.Command) {
+	cli.TakeDays(command.Flags())
+	for _, below := range command.Commands() {
+		takeDays(below)
+	}
 }
 
 func find(root *cobra.Command, path string) *cobra.Command {

@@ -57,19 +57,19 @@ type groupView struct {
 func Command() *cobra.Command {
 	var withDeployments bool
 	command := &cobra.Command{
-		Use: "consumers", Short: "List consumers and their last signs of life; pause, resume or retire one", Args: cli.NoArguments,
+		Use: "consumers", Short: "List consumers and where they stand; pause, resume or retire one",
 		Long: "List each consumer with its topic, types, deployments and last sign of life, and the groups of\n" +
-			"Postgres streams. Jobs and sagas are in `oncebox top`.\n\n" +
+			"Postgres streams. See also `oncebox jobs` and `oncebox saga list`.\n\n" +
 			"A consumer is running, paused, stopped, retired, or silent: no sign of life for 5 minutes. A service\n" +
 			"gives one every minute. A consumer on a router of your own may give one only with a message, and has\n" +
-			"no deployments. READING is lenient if a consumer keeps the rules of release a31056e4.\n\n" +
+			"no deployments. READING is lenient if a consumer acks the types that it has no handler for.\n\n" +
 			"A service asks the broker where each consumer stands: every 15 seconds, or once a minute while\n" +
 			"nothing is unread. Without a process, UNREAD is unknown.\n\n" +
 			"A group is former if its consumer has another Group now.",
 	}
 	command.Flags().BoolVar(&withDeployments, "deployments", false, "also list each deployment, as --json does")
 	command.AddCommand(pauseCommand(), resumeCommand(), acknowledgeCommand(), retireCommand())
-	return cli.Reads(command, func(ctx context.Context, s *cli.Session, _ store.Watched, _ []string) error {
+	return cli.Reads(cli.Lists(command), func(ctx context.Context, s *cli.Session, _ store.Watched, _ []string) error {
 		all, err := repair.ListConsumers{}.Find(ctx, s.Roles())
 		if err != nil {
 			return err

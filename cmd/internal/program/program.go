@@ -149,9 +149,9 @@ const graceVariable = "ONCEBOX_GRACE"
 // Grace returns the services' Config.Grace from ONCEBOX_GRACE, or else 0. What a command changes expires by it.
 func Grace() (time.Duration, error) {
 	text := os.Getenv(graceVariable)
-	grace, err := time.ParseDuration(text)
+	grace, err := cli.ParseDuration(text)
 	if err != nil && text != "" {
-		return 0, cli.WrongUse("%s is not a length of time, as in 720h", graceVariable)
+		return 0, cli.WrongUse("%s is not a length of time, as in 30d", graceVariable)
 	}
 	return grace, nil
 }

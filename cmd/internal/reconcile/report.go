@@ -132,7 +132,7 @@ func (r *report) table() cli.Table {
 		for i, object := range one.Objects {
 			one.Objects[i] = cli.Printable(object) // JSON would let some control characters pass
 		}
-		row := []any{one.What, one.Claim, one.Consumer, one.State, one.Step, one.Operation, strings.Join(one.Objects, " "), one.Resolved, one.Reference}
+		row := []any{one.What, one.Claim, one.Consumer, cli.StateText(one.State), one.Step, one.Operation, strings.Join(one.Objects, " "), one.Resolved, one.Reference}
 		if amounts {
 			row = append(row, one.Stated, one.Reported)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -27,7 +28,7 @@ func (f *letterFlags) add(to *cobra.Command) {
 	flags.StringVar(&f.topic, "topic", "", "only letters that came from this topic")
 	flags.StringVar(&f.cause, "cause", "", "only letters with this cause id, from \"oncebox dead causes\"")
 	flags.StringVar(&f.forecast, "forecast", "", "only letters with this forecast, such as runs or done")
-	flags.StringVar(&f.since, "since", "", "only letters that last failed at or after this time, as in 2026-01-02T15:04:05Z")
+	flags.StringVar(&f.since, "since", "", "only letters that last failed at or after this time, as in 2026-01-02T15:04:05Z, or 3d for three days ago")
 	flags.StringVar(&f.until, "until", "", "only letters that last failed at or before this time; use it to exclude new arrivals")
 	flags.BoolVar(&f.holding, "holding", false, "only letters that hold their ordering key, so that later messages wait")
 }
@@ -45,10 +46,10 @@ func (f letterFlags) selection() (which triage.Selection, err error) {
 	if which.Prospect, err = cli.OneOf("forecast", f.forecast, store.Prospects()); err != nil {
 		return which, err
 	}
-	if which.Since, err = cli.TimeFlag("since", f.since); err != nil {
+	if which.Since, err = cli.PastFlag("since", f.since); err != nil {
 		return which, err
 	}
-	which.Until, err = cli.TimeFlag("until", f.until)
+	which.Until, err = cli.PastFlag("until", f.until)
 	return which, err
 }
 
@@ -64,6 +65,8 @@ type causeView struct {
 	Forecasts []shareView `json:"forecasts"`
 	// Steps are those of sagas to which the letters belong.
 	Steps string `json:"steps,omitempty"`
+	// Types are those of its messages, as far as they are known.
+	Types []string `json:"types,omitempty"`
 }
 
 // shareView is the letters of a cause that have one forecast.
@@ -111,10 +114,15 @@ func causesCommand() *cobra.Command {
 		if len(causes) > limit {
 			s.Note("there are %d causes; see --limit", len(causes))
 		}
+		contracts, err := triage.ContractsOf(ctx, s.Roles())
+		if err != nil {
+			return err
+		}
 		var views []causeView
 		var lines []any
 		for _, cause := range causes[:min(limit, len(causes))] {
 			view := viewOfCause(s, cause, which.Holding)
+			view.Types = contracts.TypesOf(cause.Forecasts)
 			views, lines = append(views, view), append(append(lines, ""), view.lines()...)
 		}
 		return s.Print(views, lines[1:]...)
@@ -141,8 +149,11 @@ func viewOfCause(s *cli.Session, cause triage.Cause, holding bool) causeView {
 
 func (v causeView) lines() []any {
 	lines := []any{
-		fmt.Sprintf("%d × %s", v.Letters, cli.OrDash(v.Pattern)),
+		fmt.Sprintf("%d × %s", v.Letters, cli.OrDash(parked.Plainly(v.Pattern))),
 		fmt.Sprintf("  %s, topic %s, %s, %v to %v", v.Consumer, cli.OrDash(v.Topic), v.Class, v.FirstAt, v.LastAt),
+	}
+	if len(v.Types) > 0 {
+		lines = append(lines, "  of type "+strings.Join(v.Types, ", "))
 	}
 	if v.Steps != "" {
 		lines = append(lines, "  "+v.Steps)

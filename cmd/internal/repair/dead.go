@@ -16,13 +16,14 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
 	sagaletter "github.com/oncebox/oncebox/internal/sagas/letter"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
 
 // DeadCommand returns `oncebox dead`.
 func DeadCommand() *cobra.Command {
-	dead := &cobra.Command{Use: "dead", Short: "Manage dead letters: consumed messages that failed permanently or exhausted their retries"}
+	dead := &cobra.Command{Use: "dead", Short: "See why messages have failed for good, and redrive or drop these dead letters"}
 	dead.AddCommand(causesCommand(), listLettersCommand(), showLetterCommand(), redriveCommand(), bookCommand(), releaseCommand(), dropLettersCommand())
 	cli.MessageBytesFlag(dead)
 	return dead
@@ -56,15 +57,20 @@ type letterView struct {
 	// Step and Instance are those of the saga to which it belongs.
 	Step     string `json:"step,omitempty"`
 	Instance string `json:"instance,omitempty"`
+	// Type is that of its message, if a contract knows it. Pattern is its error, masked. Flaw is why it could not be read.
+	Type    string      `json:"type,omitempty"`
+	Pattern string      `json:"pattern"`
+	Flaw    triage.Flaw `json:"flaw,omitempty"`
 }
 
-func viewOfLetter(one store.Forecast) letterView {
+func viewOfLetter(one store.Forecast, contracts triage.Contracts) letterView {
 	letter := one.Letter
 	view := letterView{
 		Cause: triage.CauseID(letter), Forecast: one.Prospect, Direct: one.Direct, Holds: one.Holds, Behind: one.Behind,
 		Letter: letterID(letter.ID), Consumer: letter.Consumer.Name, Class: string(letter.Class), Topic: letter.Topic,
 		MessageID: letter.MessageID, Attempts: letter.Attempts, Seen: letter.Seen, FirstAt: cli.Instant(letter.FirstAt), LastAt: cli.Instant(letter.LastAt),
 		Step: triage.StepOf(letter), Instance: triage.InstanceOf(letter),
+		Type: contracts.TypeOf(one), Pattern: triage.PatternOf(letter), Flaw: triage.FlawOf(letter),
 	}
 	if !letter.ClaimID.IsZero() {
 		view.Claim = letter.ClaimID.String()
@@ -87,7 +93,8 @@ func foretold(one store.Forecast) string {
 	return words.Short + ". " + words.Why
 }
 
-// tableOfLetters has the column BEHIND only if a letter holds its key, and SAGA only if one belongs to a saga.
+// tableOfLetters has the column BEHIND only if a letter holds its key, and SAGA only if one belongs to a saga. TYPE and CAUSE
+// are there if a letter has a known type or could not be read, and come last, so that no other column moves.
 func tableOfLetters(views []letterView, reasons bool) cli.Table {
 	rows := cli.Table{{"LETTER", "CONSUMER", "CLASS", "TOPIC", "ATTEMPTS", "SEEN", "LAST", "FORECAST"}}
 	holding := slices.ContainsFunc(views, func(one letterView) bool { return one.Holds })
@@ -101,6 +108,10 @@ func tableOfLetters(views []letterView, reasons bool) cli.Table {
 	if reasons {
 		rows[0] = append(rows[0], "REASON")
 	}
+	typed := !reasons && slices.ContainsFunc(views, func(one letterView) bool { return one.Type != "" || one.Flaw != "" })
+	if typed {
+		rows[0] = append(rows[0], "TYPE", "CAUSE")
+	}
 	for _, view := range views {
 		row := []any{view.Letter, view.Consumer, view.Class, view.Topic, view.Attempts, view.Seen, view.LastAt, view.Forecast}
 		if view.Holds {
@@ -113,6 +124,9 @@ func tableOfLetters(views []letterView, reasons bool) cli.Table {
 		}
 		if reasons {
 			row = append(row, view.Reason)
+		}
+		if typed {
+			row = append(row, cli.OrDash(view.Type), parked.Plainly(view.Pattern))
 		}
 		rows = append(rows, row)
 	}
@@ -142,9 +156,13 @@ func listLettersCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		contracts, err := triage.ContractsOf(ctx, s.Roles())
+		if err != nil {
+			return err
+		}
 		views := []letterView{}
 		for _, one := range found[:min(len(found), limit)] {
-			view := viewOfLetter(one)
+			view := viewOfLetter(one, contracts)
 			if reasons {
 				view.Reason = one.Letter.Reason
 			}
@@ -200,7 +218,11 @@ func showLetterCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		next := s.Here(repair.LetterText(repair.ForLetter(s.Roles(), forecast, undoing)))
+		contracts, err := triage.ContractsOf(ctx, s.Roles())
+		if err != nil {
+			return err
+		}
+		next := s.Here(repair.LetterText(repair.ForLetter(s.Roles(), forecast, undoing), letter))
 		view := struct {
 			letterView
 			Metadata []string     `json:"metadata_names"`
@@ -210,13 +232,16 @@ func showLetterCommand() *cobra.Command {
 			Undoing string `json:"undoing,omitempty"`
 			// Next says what to do about it, with the command.
 			Next string `json:"next"`
-		}{viewOfLetter(forecast), append([]string{}, slices.Sorted(maps.Keys(letter.Metadata))...), cli.Size(len(letter.Payload)), nil, undoing.String(), next}
-		view.Reason = letter.Reason
+		}{viewOfLetter(forecast, contracts), append([]string{}, slices.Sorted(maps.Keys(letter.Metadata))...), cli.Size(len(letter.Payload)), nil, undoing.String(), next}
+		view.Reason, view.Type = letter.Reason, contracts.TypeOfWhole(forecast, letter.Payload)
 		fields := cli.Table{
 			{"FIELD", "VALUE"},
 			{"letter", view.Letter}, {"consumer", view.Consumer}, {"class", view.Class}, {"reason", sagaletter.WithoutStep(view.Reason)},
 			{"claim", view.Claim}, {"topic", view.Topic}, {"message id", view.MessageID}, {"attempts", view.Attempts},
 			{"seen", view.Seen}, {"first", view.FirstAt}, {"last", view.LastAt}, {"metadata", view.Metadata}, {"payload", view.Size},
+		}
+		if view.Type != "" {
+			fields = slices.Insert(fields, 3, []any{"type", view.Type})
 		}
 		if view.Step != "" {
 			fields = append(fields, []any{"saga", view.Step}, []any{"instance", view.Instance})

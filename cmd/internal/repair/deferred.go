@@ -8,15 +8,74 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
 
 // DeferredCommand returns `oncebox deferred`.
 func DeferredCommand() *cobra.Command {
-	deferred := &cobra.Command{Use: "deferred", Short: "Retry deferred messages now"}
-	deferred.AddCommand(retryDeferredCommand())
+	deferred := &cobra.Command{Use: "deferred", Short: "List the messages that wait for a retry, and retry them now"}
+	deferred.AddCommand(listDeferredCommand(), retryDeferredCommand())
 	return deferred
+}
+
+// laneView is the first deferred message of an ordering key.
+type laneView struct {
+	// Claim is missing if no handler takes its type.
+	Claim      string      `json:"claim,omitempty"`
+	Consumer   string      `json:"consumer"`
+	Topic      string      `json:"topic"`
+	Type       string      `json:"type,omitempty"`
+	Attempts   int         `json:"attempts"`
+	DeferredAt cli.Instant `json:"deferred_at"`
+	// DueAt is null while the dead letter HeldBy holds its key.
+	DueAt  cli.Instant `json:"due_at"`
+	HeldBy string      `json:"held_by,omitempty"`
+	Behind int64       `json:"behind"`
+}
+
+// listingLanes is what it takes to list deferred messages.
+type listingLanes interface {
+	store.DeferralReader
+	roles.LaneLister
+}
+
+func listDeferredCommand() *cobra.Command {
+	var consumer string
+	var limit int
+	command := &cobra.Command{
+		Use: "list", Short: "List the messages that wait for a retry, the next first", Args: cli.NoArguments,
+		Long: "List the messages that wait in the database for a retry, the next first.\n\n" +
+			"Of each ordering key it lists the first, and BEHIND counts the later ones. The consumer's log says why\n" +
+			"they have failed. A message that waits in a process or at the broker is not listed.",
+	}
+	command.Flags().StringVar(&consumer, "consumer", "", "only messages of this consumer")
+	command.Flags().IntVar(&limit, "limit", 50, "maximum number of messages to list, up to 999")
+	return cli.Reads(command, func(ctx context.Context, s *cli.Session, _ listingLanes, _ []string) error {
+		if limit < 1 || limit > 999 {
+			return cli.WrongUse("--limit is not from 1 to 999")
+		}
+		lanes, err := triage.LanesOf(ctx, s.Roles(), consumer, limit+1)
+		if err == nil && len(lanes) == 0 {
+			err = s.Knows(ctx, consumer)
+		}
+		if err != nil {
+			return err
+		}
+		if len(lanes) > limit {
+			s.Note("there are more; see --limit and --consumer")
+		}
+		views, rows := []laneView{}, cli.Table{{"CLAIM", "CONSUMER", "TOPIC", "TYPE", "ATTEMPTS", "DEFERRED", "BEHIND", "NEXT TRY"}}
+		for _, one := range lanes[:min(len(lanes), limit)] {
+			view := laneView{idOrNone(one.First), one.Consumer, one.Topic, one.Type, one.Attempts, cli.Instant(one.At), cli.Instant(one.Due), idOrNone(one.HeldBy), one.Behind}
+			views = append(views, view)
+			rows = append(rows, []any{
+				cli.OrDash(view.Claim), view.Consumer, view.Topic, cli.OrDash(view.Type), view.Attempts, view.DeferredAt, view.Behind, triage.NextTry(one.DeferredState),
+			})
+		}
+		return s.Print(views, rows)
+	})
 }
 
 func retryDeferredCommand() *cobra.Command {

@@ -11,9 +11,14 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// JobsCommand returns `oncebox jobs`.
+// JobsCommand returns `oncebox jobs`, to which package top adds the list.
 func JobsCommand() *cobra.Command {
-	jobs := &cobra.Command{Use: "jobs", Short: "Run and retire scheduled jobs"}
+	jobs := &cobra.Command{
+		Use: "jobs", Short: "List scheduled jobs with their last runs; run or retire one",
+		Long: "List scheduled jobs with their last runs; run or retire one.\n\n" +
+			"LAST is how long ago the last run has ended, and ! marks a job that needs an operator. FAILED counts\n" +
+			"the runs of the processes of about the last day.",
+	}
 	jobs.AddCommand(runJobCommand(), retireJobCommand())
 	return jobs
 }

@@ -63,7 +63,7 @@ func parkedCommand() *cobra.Command {
 	var after int64
 	var limit int
 	command := &cobra.Command{
-		Use: "parked", Short: "List messages that could not be published, or that wait behind one", Args: cli.NoArguments,
+		Use: "parked", Aliases: []string{"list"}, Short: "List messages that could not be published, or that wait behind one", Args: cli.NoArguments,
 		Long: "List messages that could not be published, or that wait behind one with the same ordering key.\n\n" +
 			"Waiting messages are retried automatically. A dead message is not: it blocks its key until an\n" +
 			"operator retries, skips or drops it. KEY is a digest of the ordering key.",

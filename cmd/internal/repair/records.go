@@ -20,7 +20,7 @@ import (
 
 // RecordsCommand returns `oncebox records`.
 func RecordsCommand() *cobra.Command {
-	records := &cobra.Command{Use: "records", Short: "Manage records of leased consumers, whose effects are outside the database"}
+	records := &cobra.Command{Use: "records", Short: "Look into payments and other outside calls, and settle an unknown outcome"}
 	records.AddCommand(
 		listRecordsCommand(), showRecordCommand(),
 		resolveCommand(store.ResolveCompleted, "Record that an intent has taken effect",
@@ -64,12 +64,12 @@ type recordView struct {
 	Note string `json:"note,omitempty"`
 }
 
-// state is State with its Note.
+// state is State for people, with its Note.
 func (v recordView) state() string {
 	if v.Note == "" {
-		return v.State
+		return cli.StateText(v.State)
 	}
-	return v.State + ": " + v.Note
+	return cli.StateText(v.State) + ": " + v.Note
 }
 
 type callView struct {
@@ -128,12 +128,15 @@ func listRecordsCommand() *cobra.Command {
 			"Of completed and failed records, only the latest 100,000 are searched.",
 	}
 	command.Flags().StringVar(&consumer, "consumer", "", "only records of this consumer")
-	command.Flags().StringVar(&status, "status", string(store.ChooseUnresolved), "unresolved, processing, completed or failed")
+	command.Flags().StringVar(&status, "status", "unknown", "unknown, processing, completed or failed")
 	command.Flags().IntVar(&limit, "limit", 50, "maximum number of records to list, up to 1000")
 	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st store.RecordLister, _ []string) error {
 		which := store.RecordQuery{Consumer: consumer, Which: store.RecordChoice(status)}
+		if status == "unknown" {
+			which.Which = store.ChooseUnresolved
+		}
 		if which.Validate() != nil || limit < 1 || limit > 1000 {
-			return cli.WrongUse("--status is unresolved, processing, completed or failed, and --limit is from 1 to 1000")
+			return cli.WrongUse("--status is unknown, processing, completed or failed, and --limit is from 1 to 1000")
 		}
 		listed, err := st.ListRecords(ctx, which, limit)
 		if err == nil && len(listed) == 0 {
@@ -190,6 +193,8 @@ func showRecordCommand() *cobra.Command {
 		case repair.MayFinish(one):
 			s.Note("the provider still knows its keys, so its handler can finish it: `%s --export FILE`",
 				s.Here(repair.Line(repair.Reconcile{Provider: one.Calls[len(one.Calls)-1].Provider, Finish: true})))
+		case view.State == "unresolved":
+			s.Note("find out whether it has taken effect, then see `oncebox records complete`, `fail` or `release`, with --expect-version %d", view.Version)
 		}
 		calls := cli.Table{{"PROVIDER", "STEP", "OPERATION", "GENERATION", "OUTCOME", "TIMES", "FIRST", "REFERENCE", "AMOUNT"}}
 		if keys {
@@ -240,7 +245,7 @@ func explainNoRecord(ctx context.Context, st store.Repairs, id dedup.ClaimID, er
 	if _, claimErr := st.FindClaim(ctx, id); claimErr == nil {
 		return fmt.Errorf("claim %s is one of the transactional path; see `%s`", id, repair.Line(repair.ShowClaim{Claim: id}))
 	}
-	return fmt.Errorf("record %s: %w: it was never handled, or it was forgotten", id, store.ErrNoClaim)
+	return fmt.Errorf("record %s: %w: it has not begun, or is forgotten; see `%s`", id, store.ErrNoClaim, repair.Line(repair.Inspect{View: repair.ViewStory, Subject: id.String()}))
 }
 
 // resolveCommand returns a command that resolves an unknown outcome.
@@ -284,12 +289,12 @@ func resolveCommand(verb store.Verb, short, long string) *cobra.Command {
 			}
 		}
 		view := viewOfRecord(one)
-		said := fmt.Sprintf("record %s: %s", id, view.State)
+		said := fmt.Sprintf("record %s: %s", id, cli.StateText(view.State))
 		if verb == store.ResolveRepeated {
 			said = fmt.Sprintf("record %s: runs again with the same keys, once its message comes; redrive its dead letter", id)
 		}
 		if o.Dry {
-			said = fmt.Sprintf("record %s is %s; %s would change it", id, view.State, name)
+			said = fmt.Sprintf("record %s has an unknown outcome; %s would change that", id, name)
 		}
 		return s.Print(view, said)
 	})
@@ -326,7 +331,7 @@ func explainRefusal(one store.RecordState, seen int64, err error) error {
 		return err
 	case state == "owned":
 		left := record.LockedUntil.Sub(one.Now)
-		return fmt.Errorf("record %s has an owner that lives: its lease lasts until %v, for %v more, unless it is extended",
+		return fmt.Errorf("record %s is running: its lease lasts until %v, for %v more, unless it is extended",
 			one.ClaimID, cli.Instant(record.LockedUntil), cli.Age(left))
 	case state == "released":
 		return fmt.Errorf("record %s waits for its next delivery, which will run it", one.ClaimID)

@@ -39,8 +39,8 @@ func ResendCommand() *cobra.Command {
 	var action repair.Resend
 	var rate float64
 	command := &cobra.Command{
-		Use: "resend", Short: "Resend dead letters and dead messages caused by an outage", Args: cli.NoArguments,
-		Long: "Resend dead letters and dead messages caused by an outage: a missing grant, a locked table, a\n" +
+		Use: "resend", Short: "Resend the dead letters and dead messages of a passing fault", Args: cli.NoArguments,
+		Long: "Resend the dead letters and dead messages of a passing fault: a missing grant, a locked table, a\n" +
 			"pooler, a read-only database, a full stream, a recreated topic or a Redis replica. Earlier releases\n" +
 			"counted these faults against messages.\n\n" +
 			"It selects dead letters of class exhausted, and dead outbox messages, by their stored errors. Start\n" +

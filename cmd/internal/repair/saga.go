@@ -18,7 +18,7 @@ import (
 
 // SagaCommand returns `oncebox saga`.
 func SagaCommand() *cobra.Command {
-	saga := &cobra.Command{Use: "saga", Short: "Inspect saga instances, and resolve parked ones"}
+	saga := &cobra.Command{Use: "saga", Short: "Look into sagas, and decide about parked ones"}
 	saga.AddCommand(listSagasCommand(), showSagaCommand())
 	for _, verb := range sagaVerbs {
 		saga.AddCommand(decideCommand(verb))

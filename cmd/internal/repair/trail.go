@@ -3,13 +3,11 @@ package repair
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"strconv"
 
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
-	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -26,14 +24,16 @@ type entryView struct {
 	Why      string        `json:"why"`
 }
 
-func viewOfEntry(one store.TrailEntry) entryView {
-	named := func(id [16]byte) string {
-		if id == [16]byte{} {
-			return ""
-		}
-		return letterID(id)
+// idOrNone is empty for the zero ID.
+func idOrNone(id [16]byte) string {
+	if id == [16]byte{} {
+		return ""
 	}
-	return entryView{cli.Instant(one.At), one.About, one.Consumer, named(one.ClaimID), named(one.Letter), one.Number, one.Detail, one.Verb, one.Who, one.Why}
+	return letterID(id)
+}
+
+func viewOfEntry(one store.TrailEntry) entryView {
+	return entryView{cli.Instant(one.At), one.About, one.Consumer, idOrNone(one.ClaimID), idOrNone(one.Letter), one.Number, one.Detail, one.Verb, one.Who, one.Why}
 }
 
 // id returns the identifier that other commands accept for the entry's subject.
@@ -59,7 +59,7 @@ func TrailCommand() *cobra.Command {
 	flags.StringVar(&claim, "claim", "", "only entries of this claim, or instance of a saga")
 	flags.StringVar(&which.Consumer, "consumer", "", "only entries of this consumer or saga")
 	flags.StringVar(&which.Who, "who", "", "only entries of this operator")
-	flags.StringVar(&before, "before", "", "only entries before this time, as in 2026-01-02T15:04:05Z")
+	flags.StringVar(&before, "before", "", "only entries before this time, as in 2026-01-02T15:04:05Z, or 3d for three days ago")
 	flags.IntVar(&limit, "limit", 50, "maximum number of entries to list")
 	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st store.Auditing, _ []string) (err error) {
 		which := which // each database has its own pages
@@ -69,7 +69,7 @@ func TrailCommand() *cobra.Command {
 		if which.About, err = cli.OneOf("about", about, store.Subjects()); err != nil {
 			return err
 		}
-		if which.Before, err = cli.TimeFlag("before", before); err != nil {
+		if which.Before, err = cli.PastFlag("before", before); err != nil {
 			return err
 		}
 		if claim != "" {
@@ -97,47 +97,5 @@ func TrailCommand() *cobra.Command {
 				return s.Print(views, rows)
 			}
 		}
-	})
-}
-
-type momentView struct {
-	At   cli.Instant `json:"at"`
-	What string      `json:"what"`
-}
-
-// StoryCommand returns `oncebox story`.
-func StoryCommand() *cobra.Command {
-	var of cli.KeyFlags
-	command := &cobra.Command{
-		Use: "story [claim id]", Short: "Show an intent's history: its claim, calls, dead letters and audit trail", Args: cli.OneClaim,
-		Long: "Show an intent's history: its claim, calls, deferred messages, dead letters and audit trail. Errors\nare masked as in `oncebox dead causes`.\n\n" + fmt.Sprintf(cli.ByKeyOrID, "story"),
-	}
-	of.Add(command)
-	return cli.Reads(command, func(ctx context.Context, s *cli.Session, _ triage.Stories, args []string) error {
-		id, err := of.ClaimOr(command, args)
-		if err != nil {
-			return err
-		}
-		story, err := triage.StoryOf(ctx, s.Roles(), id)
-		if err != nil {
-			return err
-		}
-		view := struct {
-			Claim   string       `json:"claim"`
-			Moments []momentView `json:"moments"`
-			Letters []letterView `json:"letters"`
-		}{Claim: id.String(), Letters: []letterView{}}
-		rows := cli.Table{{"AT", "WHAT"}}
-		for _, one := range story.Moments() {
-			view.Moments, rows = append(view.Moments, momentView{cli.Instant(one.At), one.What}), append(rows, []any{cli.Instant(one.At), one.What})
-		}
-		if view.Moments == nil {
-			return of.Explain(ctx, s, args, fmt.Errorf("claim %s: %w: it was never handled, or is forgotten", id, store.ErrNoClaim))
-		}
-		parts := []any{rows}
-		for _, one := range story.Letters {
-			view.Letters, parts = append(view.Letters, viewOfLetter(one)), append(parts, "letter "+letterID(one.Letter.ID)+" "+foretold(one))
-		}
-		return s.Print(view, parts...)
 	})
 }

@@ -88,7 +88,7 @@ func (v View) text() string {
 		return slices.ContainsFunc(v.Jobs, func(job topJobView) bool { return job.Name == one.Name })
 	})
 	slices.SortStableFunc(consumers, func(a, b topConsumerView) int { return cmp.Compare(b.waiting(), a.waiting()) })
-	rows := cli.Table{{"", "CONSUMER", "CLAIMS/S", "BEHIND", "SEEN", "RUNNING", "STUCK", "UNRESOLVED", "LETTERS"}}
+	rows := cli.Table{{"", "CONSUMER", "CLAIMS/S", "BEHIND", "SEEN", "RUNNING", "STUCK", "UNKNOWN", "LETTERS"}}
 	sagas := slices.ContainsFunc(consumers, func(one topConsumerView) bool { return one.Sagas+one.Parked > 0 })
 	if sagas { // without them it fits into 80 columns
 		rows[0] = append(rows[0], "SAGAS", "PARKED")
@@ -115,7 +115,7 @@ func (v View) text() string {
 	}
 	switch {
 	case len(v.Consumers) == 0:
-		out.WriteString("no consumer has claimed anything yet\n")
+		out.WriteString("no consumer has had a message yet\n")
 	case len(consumers) > 0:
 		out.WriteString(rows.String())
 	}

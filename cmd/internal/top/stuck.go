@@ -27,7 +27,7 @@ type waitingView struct {
 // StuckCommand returns `oncebox stuck`.
 func StuckCommand() *cobra.Command {
 	command := &cobra.Command{
-		Use: "stuck", Short: "List everything that needs an operator; exit status 3 if anything does", Args: cli.NoArguments,
+		Use: "stuck", Short: "List what needs an operator, with the next command for each", Args: cli.NoArguments,
 		Long: "List everything that needs an operator, with the next command to run; exit status 3 if anything\n" +
 			"does. That is what `oncebox top` marks, including a missing relay or sweeper, and jobs that hang,\n" +
 			"fail or have no process. --json adds the name of each rule, and its entry in the runbook.\n\n" +

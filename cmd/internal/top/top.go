@@ -30,7 +30,7 @@ func (f topFlags) in(s *cli.Session) topFlags {
 func Command() *cobra.Command {
 	var flags topFlags
 	command := &cobra.Command{
-		Use: "top", Short: "Watch consumers, outbox, sagas and clean-up, and what needs attention", Args: cli.NoArguments,
+		Use: "top", Short: "Watch consumers, jobs and the outbox, live", Args: cli.NoArguments,
 		Long: "Watch consumers, outbox, sagas and clean-up. What needs attention is marked, with the command that\n" +
 			"shows more.\n\n" +
 			"A consumer's CLAIMS/S comes from its processes, which report once a minute, and appears after two\n" +

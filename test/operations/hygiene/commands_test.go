@@ -40,6 +40,7 @@ func (f found) lines(export string) []line {
 	return []line{
 		{"stuck", ""}, {"doctor", ""}, {"top --once --every 100ms", ""}, {"migrate status", ""}, {"migrate up", ""}, {"migrate print", ""}, {"migrate grants --role billing", ""},
 		{"keys id" + of, f.billed.ID}, {"keys assess", f.billed.ID + "\norder-1"}, {"keys vet", f.billed.ID + "\ncreated_at"},
+		{"story", f.billed.ID}, {"story --scope " + f.billed.Scope, f.billed.ID}, {"story --scope " + f.sold.Scope, f.sold.ID}, {"deferred list", ""}, {"jobs list", ""},
 		{"claims show" + of, f.billed.ID}, {"claims forget --dry-run" + of, f.billed.ID}, {"claims forget --why again" + of, f.billed.ID},
 		{"claims distrust --dry-run --consumer billing", ""}, {"restore begin --dry-run", ""}, {"restore end --dry-run", ""},
 		{"dead causes", ""}, {"dead book --dry-run", ""}, {"story " + f.paid.ClaimID.String(), ""}, {"records repeat --dry-run " + id(0) + version(0), ""},
