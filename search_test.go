@@ -103,19 +103,41 @@ func TestSearch_NeedsOnlyTheKey(t *testing.T) {
 		m := simulate(t)
 		s := m.billing()
 		oncebox.HandleLeased(s, "paying", "orders", consumer.SafeToRepeat(time.Hour), func(context.Context, ordered) (int, error) { return 1, nil }, nil)
-		m.sendRaw("orders", "ordered", `{"order":"17","cents":5}`, `{"order":"18","cents":0}`, `{"ORDER":19,"cents":"5"}`)
+		m.sendRaw("orders", "ordered", `{"order":"17","cents":5}`, `{"order":"18","cents":0}`, `{"ORDER":19,"cents":"5"}`,
+			`{"order":"8e03978e-40d5-43e8-bc93-6894a57f9324","cents":5}`)
 		m.sendRaw("orders", "returned", `{"of":{"order":17}}`, `{"of":{"order":20}}`)
 		m.during(s, func() {
 			for key, want := range map[string]string{
-				"17": "billing ordered It was handled; billing returned It was handled; paying ordered It was handled",
-				"18": "billing ordered It is deferred; paying ordered It was handled",
-				"19": "billing ordered It is a dead letter; paying ordered It is a dead letter",
-				"20": "billing returned It was handled; not paying",
-				"21": "not billing; not paying; never",
-				"5":  "not billing; not paying; never", // a search tells nothing of other fields
+				"17":                               "billing ordered It was handled; billing returned It was handled; paying ordered It was handled",
+				"18":                               "billing ordered It is deferred; paying ordered It was handled",
+				"19":                               "billing ordered It is a dead letter; paying ordered It is a dead letter",
+				"20":                               "billing returned It was handled; not paying",
+				"#020":                             "not billing, it has a key that differs from this text only in letter case, a # or zeros; not paying",
+				"8E03978E40D543E8BC936894A57F9324": "billing ordered It was handled; paying ordered It was handled",
+				"21":                               "not billing; not paying; never",
+				"5":                                "not billing; not paying; never", // a search tells nothing of other fields
 			} {
 				require.Equal(t, want, says(m.search(dedup.Global, key)), key)
 			}
+		})
+	})
+}
+
+func TestSearch_DoesNotCallAStaleMessageHandled(t *testing.T) {
+	t.Parallel()
+	type changed struct {
+		ID      string `json:"id" once:"key,nofingerprint"`
+		Account string `json:"account" once:"order"`
+		Version int64  `json:"version" once:"version"`
+	}
+	synctest.Test(t, func(t *testing.T) {
+		m := simulate(t)
+		s := m.billing()
+		oncebox.Handle(s, "billing", "orders", ignoring[changed])
+		m.sendRaw("orders", "changed", `{"id":"new","account":"a","version":2}`, `{"id":"17","account":"a","version":1}`)
+		m.sendRaw("orders", "ordered", `{"order":"17","cents":5}`)
+		m.during(s, func() {
+			require.Equal(t, "billing changed It was handled, or skipped as stale; billing ordered It was handled", says(m.search(dedup.Global, "17")))
 		})
 	})
 }
@@ -130,7 +152,7 @@ func TestSearch_SaysWhichKeysItCannotMake(t *testing.T) {
 	}{
 		"of several parts": {
 			func(s *simulated) { oncebox.Handle(s, "c", "t", ignoring[picked]) }, `{"order":"17","line":2}`,
-			dedup.Global, "2 17", "the key of picked has several parts; give them with spaces between: line order", "c picked It was handled",
+			dedup.Global, "2, 17", "the key of picked has several parts; give them with spaces or commas between: line order", "c picked It was handled",
 		},
 		"of a tenant": {
 			func(s *simulated) {

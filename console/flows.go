@@ -122,7 +122,7 @@ func paceOf(f triage.Facts, name string, last store.Settings) pace {
 	lag, known := f.LagOf(name)
 	unread, detail := fact.UnreadAt(now), ""
 	if unread != nil {
-		detail = number(*unread) + " unread, " + ago(now, fact.At)
+		detail = number(*unread) + " unread, asked " + ago(now, fact.At)
 	}
 	if _, told := fact.Behind(); !told { // a report shows no lag if messages have no timestamps
 		known = known && lag > 0
@@ -132,6 +132,8 @@ func paceOf(f triage.Facts, name string, last store.Settings) pace {
 		return pace{"wait", "Paused", detail}
 	case !fact.At.IsZero() && !fact.IsCurrent(now):
 		return pace{"warn", "No process reads it", ""}
+	case !fact.At.IsZero() && !fact.IsFresh(now):
+		return pace{"warn", "Its processes have gone silent", "last heard " + ago(now, fact.At)}
 	case known && lag >= keepsUpWithin && (unread == nil || *unread > 0):
 		return pace{"warn", "Behind by " + triage.Age(lag), detail}
 	case last.Braking:
@@ -169,6 +171,8 @@ func flowOfOutbox(state store.OutboxState, counted traffic.Record, now time.Time
 	switch oldest := state.Oldest(); {
 	case oldest > 0 && state.Relays == 0:
 		one.Pace = pace{"warn", "No relay publishes it", "the oldest has waited " + triage.Age(oldest)}
+	case state.Relays == 0:
+		one.Pace = pace{"wait", "No relay is alive", "no message is known to wait"}
 	case oldest >= keepsUpWithin:
 		one.Pace = pace{"warn", "Behind by " + triage.Age(oldest), ""}
 	default:

@@ -41,6 +41,7 @@ func TestFlows_KeepingUpIsSaidOnlyIfItIsKnown(t *testing.T) {
 		"idle":    reading(soon, new(int64(0)), soon),
 		"behind":  reading(soon, new(int64(1200)), soon.Add(-5*time.Minute)),
 		"counted": reading(soon, new(int64(7)), time.Time{}),
+		"silent":  reading(now.Add(-80*time.Second), new(int64(0)), now.Add(-80*time.Second)),
 		"stopped": reading(now.Add(-time.Hour), new(int64(0)), now.Add(-time.Hour)),
 	}
 	for name, fact := range facts {
@@ -53,9 +54,11 @@ func TestFlows_KeepingUpIsSaidOnlyIfItIsKnown(t *testing.T) {
 		require.Contains(t, page, "idle topic orders 2 processes on web-1 Keeps up 0 unread")
 		require.Contains(t, page, "behind topic orders 2 processes on web-1 Behind by 5m0s 1,200 unread")
 		require.Contains(t, page, "counted topic orders 2 processes on web-1 Lag unknown 7 unread")
+		require.Regexp(t, `silent topic orders 2 processes on web-1 Its processes have gone silent last heard 1m\d+s ago`, page)
 		require.Regexp(t, `stopped topic orders last read 1h\w+ ago No process reads it`, page)
 		require.Regexp(t, "router [^.]* Lag unknown Nothing counted in the last hour", page)
 	}
+	require.Regexp(t, "Not keeping up: 3 consumers The last hour .* Outbox 0 relays alive No relay is alive", text(d.get("")))
 }
 
 func TestFlows_TheFirstPageHasThoseThatDoNotKeepUp(t *testing.T) {
@@ -82,19 +85,23 @@ func TestJobs_SayWhetherTheLastRunHasHappened(t *testing.T) {
 	failed, missed := ran, store.JobRun{For: night, Ended: night, Failed: true}
 	failed.Failed = true
 	for name, last := range map[string]store.JobRun{"done": ran, "failed": failed, "missed": missed, "new": {}, "stopped" + markup: ran} {
-		says := &store.JobReport{Schedule: "daily", Next: night.Add(24 * time.Hour), Last: last}
-		if name == "stopped"+markup {
+		says := &store.JobReport{Schedule: "daily", Next: night.Add(24 * time.Hour), Last: last, Runs: 3, Failed: 1}
+		switch name {
+		case "new":
+			says.Runs, says.Failed = 0, 0
+		case "stopped" + markup:
 			says.Next = night.Add(time.Hour)
 		}
 		report := store.Report{Process: [16]byte{1}, Consumer: store.Consumer{Name: name, Retention: time.Hour}, Clock: time.Now(), Settings: store.Settings{Job: says}}
 		require.NoError(t, d.store.ReportConsumer(t.Context(), report))
 	}
 	d.exec(`UPDATE oncebox.report SET at = at - interval '6 hours' WHERE consumer IN (SELECT id FROM oncebox.consumer WHERE name LIKE 'stopped%')`)
+	require.Contains(t, text(d.get("")), "oncebox jobs run failed --at "+night.UTC().Format(time.RFC3339), "without a time, it would run for now")
 	page := d.get(link(d.get(""), "See the jobs"))
 	require.NotContains(t, page, "<mark")
 	const at = `\d+.\w+.[\d:]+`
-	require.Regexp(t, `5 jobs done daily Next run `+at+` The run for `+at+` has succeeded .* failed daily Next run `+at+` The run for `+at+` has failed .* jobs run failed --at `+
-		`.* missed daily Next run `+at+` The run for `+at+` was missed .* new daily Next run `+at+` No run has ended yet stopped.* daily The run for `+at+` has not happened`, text(page))
+	require.Regexp(t, `5 jobs done daily Next run `+at+` The run for `+at+` has succeeded [^.]* 1 of 3 recent runs failed failed daily Next run `+at+` The run for `+at+` has failed .* jobs run failed --at `+
+		`.* missed daily Next run `+at+` The run for `+at+` was missed, or could not begin .* new daily Next run `+at+` No run has ended yet stopped.* daily The run for `+at+` has not happened`, text(page))
 }
 
 func TestPages_OfAServiceHaveTheOperatorsWordsAndNoSecret(t *testing.T) {

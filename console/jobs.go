@@ -46,7 +46,7 @@ func outcomeOf(one triage.Job) pace {
 	case last.Ended.IsZero():
 		return pace{"wait", "No run has ended yet", ""}
 	case last.Failed && last.Began.IsZero():
-		return pace{"warn", "The run for " + when(last.For) + " was missed", ""}
+		return pace{"warn", "The run for " + when(last.For) + " was missed, or could not begin", ""}
 	}
 	detail := "ended " + when(last.Ended)
 	if !last.Began.IsZero() {
@@ -68,7 +68,7 @@ func comingOf(one triage.Job, now time.Time) pace {
 		return pace{"warn", "No process has it", "the next run is for " + when(one.Next)}
 	case len(one.Running) > 0:
 		first := slices.MinFunc(one.Running, func(a, b triage.Run) int { return a.Began.Compare(b.Began) })
-		return pace{"go", "Running for " + when(first.For), "on " + first.Host + ", begun " + ago(now, first.Began)}
+		return pace{"go", "The run for " + when(first.For) + " is under way", "on " + first.Host + ", begun " + ago(now, first.Began)}
 	case !one.Retrying.IsZero():
 		return pace{"warn", "A run is being retried", "since " + when(one.Retrying)}
 	case one.Next.IsZero():

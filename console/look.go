@@ -144,11 +144,23 @@ func (c *Console) tabs(l look) []tab {
 	return slices.DeleteFunc(all, func(one tab) bool { return c.lacks(one.Link) != "" })
 }
 
+// Lagging counts the consumers that do not keep up. That needs an operator only after a while.
+func (l look) Lagging() (count int) {
+	for _, one := range l.Flows {
+		if one.Pace.Sign == "warn" {
+			count++
+		}
+	}
+	return count
+}
+
 func (l look) title() string {
-	switch len(l.Troubles) {
-	case 0:
+	switch {
+	case len(l.Troubles) == 0 && l.Lagging() > 0:
+		return "Not keeping up: " + plural(l.Lagging(), "consumer")
+	case len(l.Troubles) == 0:
 		return "Nothing needs attention"
-	case 1:
+	case len(l.Troubles) == 1:
 		return "1 thing needs attention"
 	}
 	return fmt.Sprint(len(l.Troubles), " things need attention")

@@ -96,11 +96,10 @@ func commandsIn(line string) (commands [][]string) {
 // mustBeThere parses a command as it would be, and does not run it. One that is whole has its arguments.
 func mustBeThere(t *testing.T, page string, words []string, whole bool) {
 	t.Helper()
-	command, rest, err := rootCommand().Find(words)
+	root := rootCommand()
+	root.InitDefaultCompletionCmd() // cobra adds it when it runs
+	command, rest, err := root.Find(words)
 	require.NoError(t, err, "%s: oncebox %s", page, words)
-	if words[0] == "completion" {
-		return // cobra adds it when it runs
-	}
 	command.InitDefaultHelpFlag()
 	require.NoError(t, command.ParseFlags(rest), "%s: oncebox %s", page, words)
 	if whole {

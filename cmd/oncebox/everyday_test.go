@@ -117,7 +117,7 @@ func TestEveryday_CommandsKnowTheService(t *testing.T) {
 	out, errOut = b.do(0, "deferred", "list", "--consumer", "shipping", "--limit", "1", "--json")
 	require.Contains(t, errOut, "there are more")
 	require.Equal(t, 1, strings.Count(out, `"type":"Invoiced"`), out)
-	b.do(cli.StatusWrongUse, "deferred", "list", "--consumer", "shiping")
+	b.do(cli.StatusWrongUse, "deferred", "list", "--consumer", "shipment")
 
 	for command, says := range map[string]string{"consumers": "shipping", "jobs": "daily-report", "trail": "demo", "outbox": "receipts", "records": "payments  unknown"} {
 		out, _ = b.do(0, command, "list")

@@ -14,7 +14,7 @@ import (
 
 func TestRecords_OneWithAnUnknownOutcomeIsResolvedAsItWasSeen(t *testing.T) {
 	b := setup(t)
-	for verb, state := range map[string]string{"complete": "completed", "fail": "failed", "release": "released"} {
+	for verb, state := range map[string]string{"complete": "completed", "fail": "failed", "release": "waiting"} {
 		lease := b.own(verb, time.Hour)
 		b.call(lease, "secret-"+verb, provider.Unknown)
 		b.settle(lease, dedup.ClassIndeterminate)
@@ -68,7 +68,7 @@ func TestRecords_OneWhoseOwnerLivesIsLeftAlone(t *testing.T) {
 	_, errOut := b.do(cli.StatusFailed, "records", "release", id, "--expect-version", "1", "--why", "x")
 	require.Regexp(t, `is running: its lease lasts until \S+, for (1h0m0s|59m\d+s) more`, errOut)
 	out, _ := b.do(0, "records", "list", "--status", "processing", "--consumer", "billing")
-	require.Contains(t, out, "owned")
+	require.Contains(t, out, "running")
 	_, errOut = b.do(cli.StatusWrongUse, "records", "list", "--status", "lost")
 	require.Contains(t, errOut, "--status")
 }

@@ -26,8 +26,9 @@ func ForNeed(need triage.Need) NeedAdvice {
 		story = doctor
 	}
 	failedRuns, rerun := records(store.ChooseFailed), []Advice{{IfCauseFixed, RunJob{Job: name, At: need.RunFor}}}
+	runsAgain := Line(rerun[0].Action) // without its time, it would run for now, and leave the failed run undone
 	if need.Interrupted {
-		failedRuns, rerun = records(store.ChooseUnresolved), nil
+		failedRuns, rerun, runsAgain = records(store.ChooseUnresolved), nil, Name(RunJob{})+" with its time as --at"
 	}
 	return map[triage.Kind]NeedAdvice{
 		triage.UnknownOutcomes: {records(store.ChooseUnresolved), nil,
@@ -83,7 +84,7 @@ func ForNeed(need triage.Need) NeedAdvice {
 		triage.JobRetrying: {records(store.ChooseProcessing), nil,
 			"Its record has the error. It is retried until what it needs is back."},
 		triage.JobFailed: {failedRuns, rerun,
-			"Its record has the error. Once the cause is fixed, " + Name(RunJob{}) + " runs it again."},
+			"Its record has the error. Once the cause is fixed, " + runsAgain + " runs it again."},
 		triage.NoRelay: {Inspect{View: ViewOutbox}, nil,
 			"Nothing is published, and nothing is lost. Start the service that runs the relay, or schedule the call of its function."},
 		triage.SlowOutbox: {Inspect{View: ViewOutbox}, nil,

@@ -185,7 +185,7 @@ func WordsFor(one store.Forecast) Words {
 	case one.Prospect == store.TooOld && one.Letter.Class == dedup.ClassInvalidKey:
 		return Words{WordsOf(store.TooOld).Short, "The consumer could not read it, and a readable copy may have run since. Fix the consumer, and check whether the effect exists."}
 	case one.Prospect == store.Runs && one.Letter.Reason == parked.FailedBefore:
-		return Words{WordsOf(store.Runs).Short, "It is a copy of a message that has failed for good, and fails in the same way unless that cause is fixed. Look at the first letter of its claim. If you have dealt with that one, drop this."}
+		return Words{WordsOf(store.Runs).Short, "It is a copy of a message that has failed for good, and fails in the same way unless that cause is fixed. If it was sent again with a correction, redrive it. If it is a mere copy, and you have dealt with the first letter, drop it."}
 	case one.Prospect == store.TooOld && parked.HasWrittenOutside(one.Letter.Reason):
 		return Words{"will stay: has written outside its transaction", "Those writes may have committed, and a run would repeat them. Take them back, and fix the handler first."}
 	case isOldEvent(one):

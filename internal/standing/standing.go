@@ -73,6 +73,11 @@ type Loss struct {
 // IsCurrent reports whether a process keeps the fact up to date. Otherwise it says nothing about later messages.
 func (f Fact) IsCurrent(now time.Time) bool { return len(f.Hosts(now)) > 0 }
 
+// IsFresh is [Fact.IsCurrent] without its patience: no look has been missed. Only then does the fact show that a consumer keeps up.
+func (f Fact) IsFresh(now time.Time) bool {
+	return f.IsCurrent(now) && now.Sub(f.At) < IdleEvery+BusyEvery
+}
+
 // Hosts returns that of each process which reads.
 func (f Fact) Hosts(now time.Time) (hosts []string) {
 	for _, one := range f.Readers {

@@ -40,6 +40,18 @@ func (c Contracts) Types(consumer string) []string {
 	return slices.Sorted(maps.Keys(c[consumer].Last().Types))
 }
 
+// HasVersions reports whether any deployment of a consumer has had versions for a type, or for any if that is empty.
+func (c Contracts) HasVersions(consumer, typ string) bool {
+	return c[consumer] != nil && slices.ContainsFunc(c[consumer].Deployments, func(one contract.Deployment) bool {
+		for name, terms := range one.Types {
+			if terms.Version.From != "" && (typ == "" || typ == name) {
+				return true
+			}
+		}
+		return false
+	})
+}
+
 // TypeNamed returns the type of a consumer's message, given the name in its headers, or "" if that is not known. Metadata may hold
 // anything, so only a name from the contract is returned.
 func (c Contracts) TypeNamed(consumer, sent string) string {

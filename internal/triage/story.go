@@ -31,6 +31,8 @@ type Story struct {
 	Trail   []store.TrailEntry
 	// Deferred are its messages that wait in the store, or hold their key there.
 	Deferred []store.DeferredState
+	// Versioned means that its consumer has a type with versions. A stale message then leaves the same trace as one that was handled.
+	Versioned bool
 }
 
 // StoryOf returns the story of a claim; one without moments if nothing is stored.
@@ -60,7 +62,31 @@ func StoryOf(ctx context.Context, st *roles.Store, claim dedup.ClaimID) (story S
 	if err == nil {
 		story.Deferred, err = DeferredOf(ctx, st, claim)
 	}
+	if err == nil && ResultOf(story.Standing) == TookEffect {
+		var contracts Contracts
+		contracts, err = ContractsOf(ctx, st)
+		story.Versioned = contracts.HasVersions(story.consumer(), "")
+	}
 	return story, err
+}
+
+// consumer returns that of its claim or record, or "".
+func (s Story) consumer() string {
+	switch {
+	case s.Standing.Claim != nil:
+		return s.Standing.Claim.Consumer
+	case s.Record != nil:
+		return s.Record.Consumer.Name
+	}
+	return ""
+}
+
+// orStale follows the word handled. A message whose handler has called a provider was not skipped.
+func (s Story) orStale() string {
+	if s.Versioned && (s.Record == nil || len(s.Record.Calls) == 0) {
+		return ", or skipped as stale"
+	}
+	return ""
 }
 
 // State says in a few words what has become of the intent.
@@ -69,7 +95,7 @@ func (s Story) State() string {
 	case held != nil && held.Record.Unresolved(held.Now, 0):
 		return "Outcome unknown: it may have taken effect"
 	case result == TookEffect:
-		return "It was handled"
+		return "It was handled" + s.orStale()
 	case len(s.Letters) > 0 && (held == nil || result == CameBack):
 		return "It is a dead letter"
 	case result == CameBack:
@@ -105,7 +131,7 @@ func (s Story) Moments() (moments []Moment) {
 	case claim.Failed:
 		add(claim.At, "Failed at %s", claim.Consumer)
 	default:
-		add(claim.At, "Handled by %s", claim.Consumer)
+		add(claim.At, "Handled by %s%s", claim.Consumer, s.orStale())
 	}
 	if found := s.Record; found != nil {
 		add(found.CreatedAt, "Begun by %s", found.Consumer.Name)
@@ -117,9 +143,11 @@ func (s Story) Moments() (moments []Moment) {
 		}
 		switch record := found.Record; {
 		case record.Status == dedup.Completed:
-			add(record.CompletedAt, "Handled by %s", found.Consumer.Name)
+			add(record.CompletedAt, "Handled by %s%s", found.Consumer.Name, s.orStale())
 		case record.Failure == dedup.ClassIndeterminate:
 			add(record.CompletedAt, "Its outcome is unknown")
+		case record.Status == dedup.Failed && len(s.Letters) == 0 && found.Reason != "":
+			add(record.CompletedAt, "Failed: %s", Pattern(found.Reason))
 		case record.Status == dedup.Failed:
 			add(record.CompletedAt, "Failed")
 		case record.Released:

@@ -83,7 +83,7 @@ func TestReading_AConsumerKeepsTheRulesUnderWhichItBegan(t *testing.T) {
 				s := b.deploy(billsOrders, reading(row.asks))
 				outcome := s.outcomeOf(`{"event_type": "created.`+id+`"}`, `{"order_id": "`+id+`", "cents": 1}`)
 				require.Equal(t, row.lenient, outcome == "claimed", outcome)
-				require.Equal(t, !row.lenient, strings.Contains(s.reasons("billing"), "Reading: oncebox.Lenient"))
+				require.Equal(t, !row.lenient, strings.Contains(s.reasons("billing"), "has no handler"))
 				require.NoError(t, s.stop())
 			}
 			require.Equal(t, row.warned, strings.Contains(b.log.String(), "keeps the lenient rules"))

@@ -59,7 +59,7 @@ func complete(command *cobra.Command, fixed map[string][]string) {
 		}
 		_ = command.RegisterFlagCompletionFunc(flag.Name, offer) // the flag is there, and has none yet
 	})
-	for word, names := range map[string]lister{"<consumer": consumerNames, "[saga]": consumerNames, "<job>": jobNames} {
+	for word, names := range map[string]lister{"<consumer>": serviceNames, "<consumer or": consumerNames, "[saga]": consumerNames, "<job>": jobNames} {
 		if strings.Contains(command.Use, word) {
 			command.ValidArgsFunction = fromStore(names)
 		}
@@ -105,6 +105,12 @@ func consumerNames(ctx context.Context, s *cli.Session) ([]string, error) {
 		names = append(names, one.Name)
 	}
 	return names, err
+}
+
+// serviceNames are those of the consumers that have a contract.
+func serviceNames(ctx context.Context, s *cli.Session) ([]string, error) {
+	contracts, err := triage.ContractsOf(ctx, s.Roles())
+	return slices.Collect(maps.Keys(contracts)), err
 }
 
 func typeNames(ctx context.Context, s *cli.Session) (names []string, _ error) {

@@ -22,8 +22,8 @@ var examples = map[string][]string{
 	"deferred":       {"deferred list", `deferred retry --consumer billing --why "cause is fixed"`},
 	"deferred list":  {"deferred list", "deferred list --consumer billing --limit 200"},
 	"deferred retry": {`deferred retry --consumer billing --why "cause is fixed"`},
-	"jobs":           {"jobs", `jobs run nightly --why "cause is fixed"`},
-	"jobs run":       {`jobs run nightly --why "cause is fixed"`},
+	"jobs":           {"jobs", `jobs run nightly --at 2026-01-02T02:30:00Z --why "cause is fixed"   # the run that has failed`},
+	"jobs run":       {`jobs run nightly --at 2026-01-02T02:30:00Z --why "cause is fixed"   # the run that has failed`},
 
 	"consumers pause":  {`consumers pause billing --why "wrong rates"`},
 	"consumers resume": {`consumers resume billing --why "rates are fixed"`},

@@ -3,6 +3,7 @@ package search
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -77,14 +78,14 @@ func (p *plan) add(typ, made string, asked dedup.Key) {
 		p.fields = once(p.fields, fields[0])
 	}
 	ids := spellingsOf(asked.ID)
-	switch parts := strings.Fields(asked.ID); {
+	switch parts := partsOf(asked.ID); {
 	case made == contract.FunctionKey:
 		p.guesses = once(p.guesses, fmt.Sprintf("a function makes the key of %s, which may differ from this text", typ))
 	case len(fields) > 1 && len(parts) == len(fields):
 		ids = append(ids, dedup.JoinParts(parts...))
 		p.guesses = once(p.guesses, fmt.Sprintf("the key of %s was taken as %s, in that order", typ, strings.Join(fields, " ")))
 	case len(fields) > 1:
-		p.doubts = once(p.doubts, fmt.Sprintf("the key of %s has several parts; give them with spaces between: %s", typ, strings.Join(fields, " ")))
+		p.doubts = once(p.doubts, fmt.Sprintf("the key of %s has several parts; give them with spaces or commas between: %s", typ, strings.Join(fields, " ")))
 	}
 	if hasTenant && asked.Scope == dedup.Global {
 		p.doubts = once(p.doubts, fmt.Sprintf("the key of %s needs its tenant as the scope", typ))
@@ -107,10 +108,35 @@ func (p *plan) addInGroup(typ string, keys ...dedup.Key) {
 	}
 }
 
-// spellingsOf adds the lower case of a UUID, in which a field of that type writes it.
+// partsOf splits at commas, or else at spaces.
+func partsOf(text string) []string {
+	if !strings.Contains(text, ",") {
+		return strings.Fields(text)
+	}
+	parts := strings.Split(text, ",")
+	for i := range parts {
+		parts[i] = strings.TrimSpace(parts[i])
+	}
+	return parts
+}
+
+// bare matches a text as a ticket may have it: behind a #, and if it is a number, with needless zeros.
+var bare = regexp.MustCompile(`^#? *(?:0*(\d+)(?:\.0+)?|(.+))$`)
+
+// otherSpellings returns what a person may have meant by a text.
+func otherSpellings(text string) []string {
+	plain := bare.ReplaceAllString(text, "$1$2")
+	all := []string{plain, strings.ToLower(plain), strings.ToUpper(plain)}
+	slices.Sort(all)
+	return slices.DeleteFunc(slices.Compact(all), func(one string) bool { return one == text })
+}
+
+var uuid = regexp.MustCompile(`^\{?([[:xdigit:]]{8})-?([[:xdigit:]]{4})-?([[:xdigit:]]{4})-?([[:xdigit:]]{4})-?([[:xdigit:]]{12})\}?$`)
+
+// spellingsOf adds the form in which a field of the type UUID writes one.
 func spellingsOf(text string) []string {
-	if id, err := dedup.ParseClaimID(text); err == nil && id.String() != text {
-		return []string{text, id.String()}
+	if usual := strings.ToLower(uuid.ReplaceAllString(text, "$1-$2-$3-$4-$5")); uuid.MatchString(text) && usual != text {
+		return []string{text, usual}
 	}
 	return []string{text}
 }

@@ -123,6 +123,11 @@ func Run(ctx context.Context, st *roles.Store, key dedup.Key, consumer string) (
 			}
 		}
 	}
+	answer.Misses = slices.DeleteFunc(answer.Misses, func(miss Miss) bool { // it was found in the consumer's other mode
+		return slices.ContainsFunc(answer.Matches, func(match Match) bool {
+			return match.Whose == miss.Whose+observes || match.Whose+observes == miss.Whose
+		})
+	})
 	restore, err := whole.Load(ctx, st)
 	if lost := cmp.Or(restore.Noticed, restore.Until); !lost.IsZero() {
 		for i := range answer.Misses {
@@ -185,9 +190,12 @@ func (s *searching) places(ctx context.Context) ([]*place, error) {
 	return slices.SortedFunc(maps.Values(all), func(a, b *place) int { return strings.Compare(a.label(), b.label()) }), nil
 }
 
+// observes follows the name of a consumer in observe mode, whose claims are separate.
+const observes = " (observes)"
+
 func (p *place) label() string {
 	if p.Shadow {
-		return p.Name + " (observes)"
+		return p.Name + observes
 	}
 	return p.Name
 }
@@ -213,12 +221,28 @@ func (s *searching) visit(ctx context.Context, at *place, to *Answer) error {
 	}
 	matches, doubts = append(matches, letters...), append(plan.doubts, doubts...)
 	if len(matches) == 0 {
-		doubts = slices.Concat(plan.guesses, doubts, s.doubtsAbout(at))
+		alike, err := s.alike(ctx, at)
+		if err != nil {
+			return err
+		}
+		doubts = slices.Concat(alike, plan.guesses, doubts, s.doubtsAbout(at))
 	}
 	if to.Matches = append(to.Matches, matches...); len(matches) == 0 || len(doubts) > 0 {
 		to.Misses = append(to.Misses, Miss{at.label(), doubts})
 	}
 	return nil
+}
+
+// alike says whether the consumer has a key that is only written otherwise. That may be another intent, so it is no match.
+func (s *searching) alike(ctx context.Context, at *place) (doubts []string, err error) {
+	for _, text := range otherSpellings(s.key.ID) {
+		other := s.key
+		other.ID = text
+		if found, err := s.intents(ctx, at, planFor(at.terms, other).keys); err != nil || len(found) > 0 {
+			return []string{"it has a key that differs from this text only in letter case, a # or zeros"}, err
+		}
+	}
+	return nil, nil
 }
 
 // intents returns those of the keys of which the store has any trace.
@@ -243,6 +267,7 @@ func (s *searching) intents(ctx context.Context, at *place, keys []candidate) (m
 			return nil, err
 		}
 		if len(one.Story.Moments()) > 0 {
+			one.Story.Versioned = one.Story.Versioned && s.contracts.HasVersions(at.Name, one.Type)
 			matches = append(matches, one)
 		}
 	}
@@ -296,8 +321,8 @@ func (s *searching) doubtsAbout(at *place) (doubts []string) {
 	case at.standing.At.IsZero():
 	case at.standing.Paused:
 		doubts = append(doubts, "it is paused, so the message may wait at the broker")
-	case !at.standing.IsCurrent(s.now):
-		doubts = append(doubts, "no process reads for it, so the message may wait at the broker")
+	case !at.standing.IsFresh(s.now):
+		doubts = append(doubts, "no process is known to read for it, so the message may wait at the broker")
 	case unread != nil && *unread > 0:
 		doubts = append(doubts, "it had "+plural.Counted(*unread, "unread message")+" at "+instant(at.standing.At))
 	}

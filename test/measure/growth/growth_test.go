@@ -38,6 +38,7 @@ const whole = many + few
 var allowed = map[string]job{
 	"admin.ConsumerStates": {6 * store.MaxCount, "counts up to 10,000 of each kind"},
 	"flow.listDeferrals":   {5 * store.MaxCount, "counts up to 10,000 of each kind"},
+	"flow.listLanes":       {store.MaxCount + few, "looks among up to 10,000 held keys for those of a consumer"},
 	"relay.outboxState":    {2 * store.MaxCount, "counts up to 10,000 of each kind"},
 	"relay.countDelayed":   {store.MaxCount, "counts up to 10,000"},
 	"flow.freeLanes":       {5000, "a page of 2,000 lanes, with their letters"},

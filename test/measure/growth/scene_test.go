@@ -54,6 +54,7 @@ type roles interface {
 	store.Sweeping
 	SplitOutbox(ctx context.Context, order store.Order, promoted time.Time) error
 	Restored(ctx context.Context) (bool, error)
+	ListLanes(ctx context.Context, consumer string, limit int) ([]store.DeferredLane, error)
 }
 
 // scene makes a store run each of its statements, on rows of its own.

@@ -14,7 +14,7 @@ import (
 )
 
 // A producer may send plain JSON where the consumer looks for its key in the metadata.
-func TestLogs_EachMessageThatIsGivenUpIsOneLineWithItsTopicAndWithoutItsReason(t *testing.T) {
+func TestLogs_EachMessageThatIsGivenUpIsOneLineWithItsTopicAndItsMaskedCause(t *testing.T) {
 	p := openSilent(t)
 	billing, err := consumer.New(p.store, consumer.Config{Name: "billing", Key: consumer.Metadata("order_id")})
 	require.NoError(t, err)
@@ -29,8 +29,9 @@ func TestLogs_EachMessageThatIsGivenUpIsOneLineWithItsTopicAndWithoutItsReason(t
 	stop()
 	lines := p.lines()
 	require.Len(t, lines, 3)
+	causes := map[dedup.Class]string{dedup.ClassInvalidKey: `key: metadata \\"order_id\\": message has no key`, dedup.ClassPermanent: "no account #"}
 	for i, class := range []dedup.Class{dedup.ClassInvalidKey, dedup.ClassInvalidKey, dedup.ClassPermanent} {
-		require.Regexp(t, `^level=WARN msg="message is dead-lettered" consumer=billing topic=placed class=`+string(class)+` .*letter=\S+ next="oncebox dead show `, lines[i])
+		require.Regexp(t, `^level=WARN msg="message is dead-lettered" consumer=billing topic=placed class=`+string(class)+` .*letter=\S+ cause="`+causes[class]+`" next="oncebox dead show `, lines[i])
 		require.NotContains(t, lines[i], "0815")
 		require.NotContains(t, lines[i], "00000000-0000")
 	}
