@@ -49,7 +49,7 @@ func TestPicture(t *testing.T) {
 	o.open("letters")
 	o.click(`type "OrderReturned"`)
 	o.unfold("Drop 1 letter")
-	o.confirm("it is not for billing", "Drop 1 letter")
+	o.confirm("it is not for billing", "Drop permanently")
 	o.open("")
 	o.await("2 things need attention", true)
 	o.draw("../../../docs/console.png", "light", 1280, 900)
