@@ -31,6 +31,7 @@ type ofBothStores interface {
 	Home(ctx context.Context) (string, error)
 	Restored(ctx context.Context) (bool, error)
 	SplitOutbox(ctx context.Context, order store.Order, promoted time.Time) error
+	ListLanes(ctx context.Context, consumer string, limit int) ([]store.DeferredLane, error)
 
 	// These are of export_test.go.
 	LookAtAllTimers()
