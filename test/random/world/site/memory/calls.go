@@ -194,6 +194,10 @@ func (c *client) ListCalled(ctx context.Context, which store.CallQuery, limit in
 	return ask(ctx, c.call, func() ([]store.RecordState, error) { return c.store.ListCalled(ctx, which, limit) })
 }
 
+func (c *client) ListLanes(ctx context.Context, consumer string, limit int) ([]store.DeferredLane, error) {
+	return ask(ctx, c.call, func() ([]store.DeferredLane, error) { return c.store.ListLanes(ctx, consumer, limit) })
+}
+
 func (c *client) ListLetters(ctx context.Context, which store.LetterQuery, limit int) ([]store.StoredLetter, error) {
 	return ask(ctx, c.call, func() ([]store.StoredLetter, error) { return c.store.ListLetters(ctx, which, limit) })
 }
