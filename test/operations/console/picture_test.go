@@ -30,15 +30,13 @@ func (o *operator) draw(file, scheme string, width, height int64) {
 	require.NoError(o.t, os.WriteFile(file, picture, 0o644))
 }
 
-// TestPicture lets the shop run for an hour, or for ONCEBOX_PICTURE_AFTER, so that its graphs are full.
+// TestPicture lets the shop run for an hour, so that its graphs are full.
 func TestPicture(t *testing.T) {
-	after, err := time.ParseDuration(cmp.Or(os.Getenv("ONCEBOX_PICTURE_AFTER"), "1h"))
-	require.NoError(t, err)
 	pool, err := pgxpool.New(t.Context(), pgtest.Installed(t)+"&pool_max_conns=10")
 	require.NoError(t, err)
 	t.Cleanup(pool.Close)
 	address := serve(t, "/", openShopIn(t, pool, migrations.DefaultSchema).pages) + "/"
-	time.Sleep(after)
+	time.Sleep(time.Hour)
 	o := sitDown(t, address)
 	o.open("outbox") // so that fewer troubles leave room for the graphs
 	o.unfold("Retry 1 message")
@@ -51,8 +49,8 @@ func TestPicture(t *testing.T) {
 	o.unfold("Drop 1 letter")
 	o.confirm("it is not for billing", "Drop permanently")
 	o.open("")
-	o.await("2 things need attention", true)
-	o.draw("../../../docs/console.png", "light", 1280, 900)
+	o.await("3 things need attention", true) // by now, messages have stayed deferred
+	o.draw("../../../docs/console.png", "light", 1280, 1000)
 }
 
 // TestGallery draws each page into the folder ONCEBOX_GALLERY, to be looked at.
