@@ -48,13 +48,13 @@ func Describe[T, Tx any](s *Service[Tx], description Type[T]) {
 }
 
 // Reading is a set of rules by which a consumer finds the type of a message, and reads its payload; see [Settings].Reading
-// and docs/types.md.
+// and docs/upgrading.md. A new program needs none.
 type Reading string
 
 const (
 	// Strict makes a dead letter of what could be read in two ways, and keeps the messages of unknown types.
 	Strict = Reading(contract.Strict)
-	// Lenient are the rules of release a31056e4. A type is named only by the metadata of package cqrs, CloudEvents, webhooks
+	// Lenient is only for an upgraded program. A type is named only by the metadata of package cqrs, CloudEvents, webhooks
 	// and AMQP. Any other message goes to the consumer's only handler. An unknown type is acked, unless its name resembles
 	// a handler's. What encoding/json accepts is accepted.
 	Lenient = Reading(contract.Lenient)

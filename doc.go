@@ -1,4 +1,5 @@
-// Package oncebox makes each message take effect once, however often it is delivered.
+// Package oncebox is for anyone who writes a Go service that consumes messages. It makes each message take effect once,
+// however often it is delivered.
 //
 // It stores a claim on the message's key in the same database transaction as the handler's writes. Both commit, or neither
 // does. A message whose key is already claimed is acked without running the handler.
@@ -31,7 +32,7 @@
 //   - [Service.Configure] for retries, concurrency and batches. The page [docs/settings.md] lists every setting of
 //     [Config] and [Settings], with its default and unit
 //
-// The guide docs/service.md builds a shop with these names. Its program and its test are in examples/guide.
+// The [manual] leads from here to production. Its tutorial, docs/service.md, builds a shop with these names.
 //
 // # Tags
 //
@@ -67,5 +68,6 @@
 // [github.com/oncebox/oncebox/broker] lists the brokers, and [github.com/oncebox/oncebox/consumer/consumertest] tests a
 // service's handlers under crashes and redeliveries.
 //
+// [manual]: https://github.com/oncebox/oncebox/blob/main/docs/README.md
 // [docs/settings.md]: https://github.com/oncebox/oncebox/blob/main/docs/settings.md
 package oncebox

@@ -67,6 +67,12 @@ func mail(ctx context.Context, _ pgx.Tx, o OrderPlaced) error {
 }
 
 // A new consumer skips what its topic holds.
+// A producer may send an order again for 30 days, so the service keeps its claims for a day longer.
+func ExampleService_Configure_horizon() {
+	s := oncebox.New(oncebox.Postgres(os.Getenv("ONCEBOX_POSTGRES_DSN")), oncebox.Config{Broker: sqlqueue.Broker{}})
+	s.Configure(func(c *oncebox.Settings) { c.Horizon = 30 * 24 * time.Hour }, "billing")
+}
+
 func ExampleService_Configure_startNow() {
 	s := oncebox.New(oncebox.Postgres(os.Getenv("ONCEBOX_POSTGRES_DSN")), oncebox.Config{Broker: sqlqueue.Broker{}})
 	oncebox.Handle(s, "mailer", "orders", mail)

@@ -205,7 +205,7 @@ type Settings struct {
 	// order, and waits for them. What an earlier deployment has deferred is still retried, with the later messages of its keys.
 	NoDefer bool
 	// TypeOf returns the name of a message's type, or "" if it has none. It must depend on nothing but the message.
-	// Defaults to the metadata "name", and to the headers and envelopes of common frameworks; see docs/types.md.
+	// Defaults to the metadata "name", and to the headers and envelopes of common frameworks; see docs/producers.md.
 	TypeOf func(*message.Message) string
 	// Ignore lists types that are acked without a word; "*" stands for all that have no handler. So are the types that
 	// another consumer of the topic handles. Any other is kept: its first message becomes a dead letter, and the redrive of
@@ -225,7 +225,7 @@ type Settings struct {
 	// a service is down, Run can't tell a second consumer from a renamed one, and refuses it. The setting allows nothing else, and can stay.
 	// Defaults to none.
 	Beside []string
-	// AnswerTopic is where the commands of a saga are answered if they name no topic, as those from release e0af4f26 and earlier.
+	// AnswerTopic is where the commands of a saga are answered if they name no topic; see docs/upgrading.md#sagas.
 	// Defaults to none, and [HandleCommand] then makes dead letters of them.
 	AnswerTopic string
 	// Middleware runs around each handler, outermost first, inside its claim. If it retries or hides an error, the message

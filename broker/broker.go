@@ -1,5 +1,6 @@
-// Package broker defines what a service of package oncebox needs of a broker. Each broker has a package of its own
-// below this one, so that a program links only the client that it uses:
+// Package broker is for those who connect a service to another kind of broker. It defines what a service of package oncebox
+// needs of a broker. Each broker has a package of its own below this one, so that a program links only the client that it
+// uses:
 //
 //	sqlqueue   tables in the service's own Postgres
 //	kafka      Kafka
@@ -68,7 +69,7 @@ type Subscription struct {
 	OrderingKey func(*message.Message) string
 	// Ordered means that the consumer relies on that order, even without Concurrency. A broker that can't keep it logs so once.
 	Ordered bool
-	// Lenient means that the consumer may go back to release a31056e4, so a broker makes nothing that this release can't read.
+	// Lenient means that the consumer keeps the lenient rules of docs/upgrading.md, so a broker makes nothing that their release can't read.
 	Lenient bool
 	// HandlerTimeout is the longest run of a handler, and MaxAttempts the number of failed runs after which a message
 	// is dead-lettered. Both are positive.

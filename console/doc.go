@@ -1,5 +1,5 @@
-// Package console is a web console for operators. It shows how the services run, finds a message by its key, and forecasts what
-// a redrive will do before they run it.
+// Package console is for programs that serve the web console to their operators. It shows how the services run, finds a
+// message by its key, and forecasts what a redrive will do before they run it.
 //
 // [New] returns an [net/http.Handler] with the pages Now, Consumers, Letters, Deferred, Unknown, Sagas, Jobs, Outbox and Trail. It has no login:
 // mount it behind yours, at any path that ends in a slash. `oncebox console` serves the same on loopback.

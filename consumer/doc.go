@@ -1,5 +1,5 @@
-// Package consumer wraps Watermill handlers so that each message takes effect once. It is for programs that run their own
-// router. For a new program, start with [github.com/oncebox/oncebox], which sets up consumers for you.
+// Package consumer is for programs that run their own loop or Watermill router. It makes each of their messages take effect
+// once. For a new program, start with [github.com/oncebox/oncebox], which sets up consumers for you.
 //
 //	billing, err := consumer.New(st, consumer.Config{
 //		Name: "billing",
@@ -37,7 +37,7 @@
 //
 // Messages can share a transaction, which is several times faster: set Batch on the subscriber, and perhaps use
 // [Consumer.HandleAll]. They go one by one wherever a batch could change their effects, and one log line says why.
-// "Batches" in docs/consumers.md has the steps, and what differs in a batch.
+// docs/consumers.md#batches has the steps, and docs/batches.md what differs in a batch.
 //
 // # Guarantees
 //

@@ -1,6 +1,6 @@
-// Package dedup holds the rules of oncebox: what identifies an intent, when two deliveries are duplicates, and how a
-// delivery is treated. It is pure: it uses no clock, database or broker. All stores and consumers share its keys,
-// fingerprints and verdicts.
+// Package dedup is for handlers that mark their errors, and programs that make their own keys. It holds the rules of
+// oncebox: what identifies an intent, when two deliveries are duplicates, and how a delivery is treated. It is pure: it uses
+// no clock, database or broker. All stores and consumers share its keys, fingerprints and verdicts.
 //
 // A [Key] identifies an intent within a scope. With the consumer's name it yields a [ClaimID], 16 bytes that identify
 // the claim in tables, logs and errors. A [Fingerprint] digests the fields that must be equal under one key. A

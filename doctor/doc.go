@@ -1,5 +1,5 @@
-// Package doctor finds problems and risks in the settings that running services report, in the store, and in its
-// Postgres server.
+// Package doctor is for tools that run the checks of `oncebox doctor` themselves. It finds problems and risks in the
+// settings that running services report, in the store, and in its Postgres server.
 //
 //	facts, err := doctor.Gather(ctx, pool, st, migrations.Options{})
 //	for _, finding := range doctor.Diagnose(facts) { … }

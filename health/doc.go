@@ -1,4 +1,5 @@
-// Package health serves liveness and readiness probes, and reports what needs an operator's attention.
+// Package health is for programs that run without a service, which has its own probes. It serves liveness and readiness
+// probes, and reports what needs an operator's attention.
 //
 //	h, err := health.New(st, health.Config{})
 //	mux.HandleFunc("/live", h.Live)       // the process answers

@@ -1,4 +1,5 @@
-// Package jobs runs functions on a schedule, once per scheduled time, on any available machine.
+// Package jobs is for programs with scheduled work. It runs functions on a schedule, once per scheduled time, on any
+// available machine.
 //
 //	nightly, err := jobs.New(st, jobs.Config{
 //		Name: "nightly", Do: report, Cron: "30 2 * * *", Zone: "Europe/Berlin", Recovery: dedup.SafeToRepeat,

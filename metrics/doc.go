@@ -1,4 +1,5 @@
-// Package metrics exports Prometheus metrics for oncebox's activity and the state of its store.
+// Package metrics is for programs that run without a service, which has its own metrics. It exports Prometheus metrics for
+// oncebox's activity and the state of its store.
 //
 //	m, err := metrics.New(metrics.Config{Registerer: registry})
 //

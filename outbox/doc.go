@@ -1,5 +1,5 @@
-// Package outbox publishes messages if and only if the transaction that appended them commits, in
-// commit order for each ordering key.
+// Package outbox is for programs that publish events, above all those without a service. It publishes messages if and only
+// if the transaction that appended them commits, in commit order for each ordering key.
 //
 //	handler ── Append / Publisher ──► unit of work ── COMMIT ──► outbox ◄── Relay ──► Sink ──► broker
 //
@@ -56,20 +56,5 @@
 // Operators list, retry, skip, drop and edit parked messages through [store.Operator], which the stores
 // implement. Changes are recorded in the audit trail.
 //
-// # Why snapshots
-//
-// Simpler designs fail. A relay that remembers the last ID skips late commits. Marking rows as sent leaves dead rows
-// that every poll must scan. With SKIP LOCKED, a key's second message can overtake its first.
-//
-// A relay that waits for the oldest open transaction stalls behind any long transaction. NOTIFY in the writer's
-// transaction would make writers commit one at a time. So oncebox sends its wake-ups after the commit, at most 50 a
-// second.
-//
-// # Tables on Postgres
-//
-// A message in the table outbox has the columns id, message_id, topic, ordering_key, headers (jsonb), payload (bytea)
-// and at. The columns xid, slot and bucket are for the relay.
-//
-// Messages also wait in outbox_delayed and outbox_parked. outbox_audit records repairs. Relays keep their state in
-// outbox_bucket, outbox_cursor, outbox_tick, outbox_relay and outbox_origin.
+// docs/outbox.md has the reasons for this design, and the tables on Postgres.
 package outbox

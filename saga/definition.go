@@ -47,7 +47,7 @@ type Definition[T any] struct {
 	// An instance that starts again under the same key has the same provider keys, which protects after a restore. It has
 	// new provider keys if Retention is shorter than the provider's window.
 	Retention time.Duration
-	// LastingKeys gives that protection to a saga whose database has run under release a31056e4. Otherwise such a saga keeps its
+	// LastingKeys gives that protection to a saga in an upgraded database; see docs/upgrading.md#sagas. Otherwise such a saga keeps its
 	// provider keys, which name the time at which an instance began. Set it only if no other database with the same namespace
 	// and provider account starts the saga under the same key: the provider would take the second payment for a repeat.
 	// It applies to instances that start afterwards. Defaults to false; other sagas have lasting keys anyway.

@@ -1,5 +1,6 @@
-// Package saga runs a sequence of steps, each taking effect at most once, and compensates them if a later step fails
-// permanently: reserve the stock, charge the card and confirm the order, or else refund and release.
+// Package saga is for programs whose work spans several services. It runs a sequence of steps, each taking effect at most
+// once, and compensates them if a later step fails permanently: reserve the stock, charge the card and confirm the order, or
+// else refund and release.
 //
 //	checkout, err := saga.New(st, saga.Definition[Order]{
 //		Name: "checkout",

@@ -27,11 +27,10 @@ func TestDocs_AreTrueToTheCode(t *testing.T) {
 	for _, named := range regexp.MustCompile(`\bTest\w+`).FindAllString(page, -1) {
 		require.True(t, strings.Contains(tests, "func "+named+"("), "there is no %s", named)
 	}
-	page = read(t, "testdata/checkout.md")
 	block, drawn := regexp.MustCompile("(?s)```mermaid\n.*?```\n"), "```mermaid\n"+newBed(t).shop().Diagram().Mermaid()+"```\n"
 	if os.Getenv("ONCEBOX_UPDATE") != "" {
 		page = block.ReplaceAllLiteralString(page, drawn)
-		require.NoError(t, os.WriteFile("testdata/checkout.md", []byte(page), 0o644))
+		require.NoError(t, os.WriteFile("../docs/sagas.md", []byte(page), 0o644))
 	}
 	require.Equal(t, drawn, block.FindString(page), "if that is meant, run the test with ONCEBOX_UPDATE=1")
 }

@@ -1,4 +1,5 @@
-// Package shards runs a program for many databases: one for each tenant, region or range of keys.
+// Package shards is for those who have outgrown one Postgres server. It runs a program for many databases: one for each
+// tenant, region or range of keys.
 //
 // A transaction can't span two databases. A subscription that serves several stalls when one is
 // unavailable, because the waiting messages occupy every worker. So each database is an independent island,

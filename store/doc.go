@@ -1,5 +1,6 @@
-// Package store defines what a backend must implement for oncebox, as small interfaces called roles. The backends are
-// store/postgres, store/mongodb, store/dynamodb, store/redis and store/memory. Every backend runs store/storetest, which tests the contract below.
+// Package store is for authors of a backend. It defines what a backend must implement for oncebox, as small interfaces
+// called roles. The backends are store/postgres, store/mongodb, store/dynamodb, store/redis and store/memory. Every backend
+// runs store/storetest, which tests the contract below.
 //
 // # The tiers
 //

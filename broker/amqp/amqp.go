@@ -1,6 +1,6 @@
-// Package amqp is RabbitMQ as the broker of a service. A topic is an exchange, and a consumer is a queue of its name
-// that is bound to it. The relay publishes at least once, with the topic as routing key. While no queue is bound to an
-// exchange, its messages wait in the outbox.
+// Package amqp is for services whose broker is RabbitMQ. A topic is an exchange, and a consumer is a queue of its name that
+// is bound to it. The relay publishes at least once, with the topic as routing key. While no queue is bound to an exchange,
+// its messages wait in the outbox.
 package amqp
 
 import (

@@ -1,4 +1,4 @@
-// Package kafka is Kafka as the broker of a service. A consumer is a consumer group of its name. The relay publishes
+// Package kafka is for services whose broker is Kafka. A consumer is a consumer group of its name. The relay publishes
 // exactly once, as seen by readers of committed messages.
 package kafka
 

@@ -1,5 +1,5 @@
-// Package nats is NATS JetStream as the broker of a service. A topic is a subject, and a consumer is a durable of its
-// name on the stream that takes the subject. The relay stores each message in its stream exactly once.
+// Package nats is for services whose broker is NATS JetStream. A topic is a subject, and a consumer is a durable of its name
+// on the stream that takes the subject. The relay stores each message in its stream exactly once.
 package nats
 
 import (

@@ -13,7 +13,7 @@ import (
 	"github.com/oncebox/oncebox/internal/reach"
 )
 
-var errLenient = errors.New("its durable is not pinned, so that release a31056e4 can read it: pin it, and set Concurrency")
+var errLenient = errors.New("its durable is not pinned, so that a rollback can read it (see docs/upgrading.md): pin it, and set Concurrency")
 
 // newSubscriber keeps the order of keys if the consumer relies on it and NATS allows it, or if its durable is pinned, and so
 // can't be read otherwise.

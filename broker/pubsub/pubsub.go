@@ -1,5 +1,5 @@
-// Package pubsub makes any subscriber and publisher of Watermill the broker of a service. The relay publishes at least
-// once. There are no batches.
+// Package pubsub is for services whose broker has no package here. It makes any subscriber and publisher of Watermill the
+// broker of a service. The relay publishes at least once. There are no batches.
 //
 // The subscriber must ack only what its handler has acked, redeliver the rest, and close its channel when its context
 // ends. The publisher must wait for the broker's confirmation. A message's ordering key is in its metadata

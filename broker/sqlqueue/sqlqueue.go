@@ -1,6 +1,6 @@
-// Package sqlqueue is Postgres as the broker of a service, so that it needs no other server. A topic is the table
-// watermill_<topic>, in the form of watermill-sql's streams, and a consumer is a group of its name. The relay publishes
-// at least once. It wakes the readers of all processes, each of which listens on one connection beside its pool. Rows stay
+// Package sqlqueue is for services that use Postgres as their broker, and so need no other server. A topic is the table
+// watermill_<topic>, in the form of watermill-sql's streams, and a consumer is a group of its name. The relay publishes at
+// least once. It wakes the readers of all processes, each of which listens on one connection beside its pool. Rows stay
 // until the sweeper's time limit for Streams, if that is set.
 package sqlqueue
 

@@ -1,5 +1,6 @@
-// Command oncebox inspects and repairs the state of consumers, the outbox and sagas in the database. It also creates
-// and sweeps the tables, computes claim IDs, and generates the keys that encrypt stored answers.
+// Command oncebox is for operators of a store on Postgres. It inspects and repairs the state of consumers, the outbox and
+// sagas in the database. It also creates and sweeps the tables, computes claim IDs, and generates the keys that encrypt
+// stored answers.
 //
 // To keep secrets off the command line, it reads the connection string from ONCEBOX_POSTGRES_DSN, the keys from
 // ONCEBOX_ANSWER_KEYS, and broker addresses from variables such as ONCEBOX_NATS_URL. Repair commands record the

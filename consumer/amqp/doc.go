@@ -1,5 +1,6 @@
-// Package amqp provides a Watermill Subscriber for RabbitMQ, for use with package consumer. It neither loses
-// messages nor redelivers them in a tight loop, keeps the producer's message ID, and reconnects automatically.
+// Package amqp is for programs with their own router on RabbitMQ. It provides a Watermill Subscriber, for use with package
+// consumer. It neither loses messages nor redelivers them in a tight loop, keeps the producer's message ID, and reconnects
+// automatically.
 //
 //	sub, err := amqp.NewSubscriber(amqp.Config{
 //		URL: "amqp://localhost:5672", Queue: "billing",

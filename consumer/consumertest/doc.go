@@ -1,4 +1,5 @@
-// Package consumertest tests a handler against redeliveries, failures, and crashes between the effect and the ack:
+// Package consumertest is for those who test their handlers. It tests a handler against redeliveries, failures, and crashes
+// between the effect and the ack:
 //
 //	func TestBill_Survives(t *testing.T) {
 //		consumertest.Survives(t, func(t *testing.T) consumertest.Case {

@@ -1,5 +1,5 @@
-// Package httpguard makes an HTTP endpoint take effect once per Idempotency-Key, and replays the first response to
-// retries.
+// Package httpguard is for programs with HTTP endpoints whose clients retry. It makes an HTTP endpoint take effect once per
+// Idempotency-Key, and replays the first response to retries.
 //
 //	guard, err := httpguard.New(st, httpguard.Config{
 //		Name:     "charges",

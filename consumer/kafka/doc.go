@@ -1,5 +1,6 @@
-// Package kafka provides a Watermill Subscriber for Kafka, for use with package consumer. It is configured never to
-// lose or skip a record, keeps the broker's metadata, and stops delivering a partition when the group revokes it.
+// Package kafka is for programs with their own router on Kafka. It provides a Watermill Subscriber, for use with package
+// consumer. It is configured never to lose or skip a record, keeps the broker's metadata, and stops delivering a partition
+// when the group revokes it.
 //
 //	sub, err := kafka.NewSubscriber(kafka.Config{
 //		Brokers: []string{"localhost:9092"}, Group: "billing",

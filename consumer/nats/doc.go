@@ -1,6 +1,6 @@
-// Package nats provides a Watermill Subscriber for NATS JetStream, for use with package consumer. Its settings
-// neither lose nor replay messages. It keeps the identity that the broker gives a message, and derives idempotency
-// keys from it.
+// Package nats is for programs with their own router on NATS. It provides a Watermill Subscriber for JetStream, for use with
+// package consumer. Its settings neither lose nor replay messages. It keeps the identity that the broker gives a message,
+// and derives idempotency keys from it.
 //
 // Start with [NewSubscriber], which finds or creates a durable pull consumer. Processes with the same durable share
 // its messages:

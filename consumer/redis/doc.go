@@ -1,4 +1,5 @@
-// Package redis lets Watermill's own adapter for Redis streams read the entries of any producer:
+// Package redis is for programs whose broker is Redis. It lets Watermill's own adapter for Redis streams read the entries of
+// any producer:
 //
 //	sub, err := redisstream.NewSubscriber(redisstream.SubscriberConfig{
 //		Client: client, ConsumerGroup: "billing",

@@ -1,5 +1,5 @@
-// Package sealed has the keys that encrypt what oncebox stores: messages, sagas' data and the answers of handlers may
-// hold personal data, and a store has backups, replicas and readers.
+// Package sealed is for programs that store personal data. It has the keys that encrypt what oncebox stores: messages,
+// sagas' data and the answers of handlers may hold personal data, and a store has backups, replicas and readers.
 //
 //	keys, err := sealed.FromEnvironment(sealed.DefaultVariable)
 //	st, err := postgres.New(pool, postgres.Config{Encryption: keys})
@@ -33,20 +33,5 @@
 //   - A process that has missed two rotations can't decrypt the others' new rows. It gets
 //     [ErrUnknownKey], and the handler is not rerun.
 //
-// # Columns on Postgres
-//
-// Without encryption, these columns are in clear:
-//
-//   - dead_letter, inbox_deferred: payload, metadata, message_id, topic, and a letter's reason
-//   - idempotency_store: scope, idempotency_key, last_error, response_header, response_body
-//   - idempotency_scope: scope
-//   - inbox_version, inbox_stale: the versions
-//   - provider_key: step, operation, amount, currency
-//   - outbox, outbox_delayed, outbox_parked: payload, headers, ordering_key, message_id, topic, and a parked message's
-//     last_error
-//   - saga: data, scope, saga_key, last_error
-//   - saga_log: who, why, and reason, which also holds the trace
-//   - the audit trail: who, why, and in outbox_audit also message_id, topic and detail
-//
-// inbox_retrier keeps names of topics for ever. consumer_contract keeps names from your program for ever.
+// docs/security.md lists the columns that are in clear without encryption.
 package sealed

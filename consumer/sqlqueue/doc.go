@@ -1,5 +1,6 @@
-// Package sqlqueue provides a Watermill Subscriber for the Postgres tables that Watermill's SQL publishers write,
-// for use with package consumer. Its messages can share a transaction, and it keeps none open while handlers run.
+// Package sqlqueue is for programs with their own router, and Postgres as their broker. It provides a Watermill Subscriber
+// for the Postgres tables that Watermill's SQL publishers write, for use with package consumer. Its messages can share a
+// transaction, and it keeps none open while handlers run.
 //
 //	sub, err := sqlqueue.NewSubscriber(sqlqueue.Config{Pool: pool, Group: "billing", Batch: 100})
 //	router.AddConsumerHandler("billing", "orders", sub, handle).AddMiddleware(billing.Middleware)

@@ -1,4 +1,5 @@
-// Package sqs reads and writes standard and FIFO queues of Amazon SQS, with your client of the AWS SDK.
+// Package sqs is for programs on Amazon SQS or Lambda. It reads and writes standard and FIFO queues of Amazon SQS, with your
+// client of the AWS SDK.
 //
 //   - [Broker] is the broker of a service.
 //   - [Lambda] runs that service as a function on AWS Lambda.

@@ -1,4 +1,5 @@
-// Package webhook receives webhooks over HTTP, stores each event once in the outbox, and only then acknowledges it.
+// Package webhook is for programs that other systems notify. It receives webhooks over HTTP, stores each event once in the
+// outbox, and only then acknowledges it.
 //
 //	ingest, err := webhook.New(st, webhook.Config{
 //		Name:   "stripe",
@@ -45,19 +46,5 @@
 // or [Token], [OneEvent] or [List], and a [Challenge]. Symmetric Standard Webhooks signatures are verified with
 // that project's module. All others use the standard library, because the senders' modules are full API clients.
 //
-// # Headers
-//
-// These headers carry signatures:
-//
-//   - Stripe: Stripe-Signature
-//   - PayPal: Paypal-Transmission-Sig
-//   - GitHub and Meta: X-Hub-Signature-256
-//   - Shopify: X-Shopify-Hmac-Sha256
-//   - Standard Webhooks: webhook-signature
-//   - Slack: X-Slack-Signature
-//   - Twilio: X-Twilio-Signature, which also covers the URL
-//   - SendGrid: X-Twilio-Email-Event-Webhook-Signature
-//   - HubSpot: X-HubSpot-Signature-v3, which also covers the URL
-//
-// GitLab, CloudEvents, EventBridge and Microsoft Graph send a shared secret instead of a signature.
+// docs/webhooks.md lists the headers that a proxy must pass on.
 package webhook

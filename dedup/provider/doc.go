@@ -1,6 +1,6 @@
-// Package provider limits calls to payment providers to one effect per intent, as far as each provider allows. It
-// gives each call a key that is the same on every try, records the call before it is made, and refuses calls that
-// could charge twice.
+// Package provider is for handlers that move money. It limits calls to payment providers to one effect per intent, as far as
+// each provider allows. It gives each call a key that is the same on every try, records the call before it is made, and
+// refuses calls that could charge twice.
 //
 //	stripe, err := provider.NewTransport(provider.StripeV1(), provider.TransportConfig{Secret: secret})
 //	client := &http.Client{Transport: stripe} // for the provider's own SDK, or for none
@@ -35,13 +35,4 @@
 //
 // The package cannot make a provider deduplicate: a bank gets one call, and after a lost answer an operator must ask
 // the bank. Two identical calls in one handler count as one, unless [WithStep] distinguishes them.
-//
-// # Consumers from release a31056e4
-//
-// Such consumers and sagas keep the rules of that release; see docs/payments.md. Their database has one of these signs:
-//
-//   - On Postgres, migration 12 is missing, or was applied by "oncebox migrate up", "migrate print" or Migrate of a
-//     release after e0af4f26.
-//   - On MongoDB, a31056e4 has made the database, and e0af4f26 has left no trace in it.
-//   - On any store, a service has a consumer that has run without a contract.
 package provider

@@ -1,5 +1,5 @@
-// Package source checks Go programs for mistakes that lose messages or handle them twice, and that cannot be detected
-// from the store.
+// Package source is for tools that run the checks of `oncebox doctor --source` themselves. It checks Go programs for
+// mistakes that lose messages or handle them twice, and that cannot be detected from the store.
 //
 //	findings, err := source.Scan("./...")
 //

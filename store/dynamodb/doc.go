@@ -1,5 +1,5 @@
-// Package dynamodb is the store for Amazon DynamoDB. It runs transactional and leased consumers, the outbox, webhooks, the HTTP
-// guard and jobs, in one table. It has no batches, deferral, versions or sagas.
+// Package dynamodb is for programs whose database is Amazon DynamoDB. It runs transactional and leased consumers, the
+// outbox, webhooks, the HTTP guard and jobs, in one table. It has no batches, deferral, versions or sagas.
 //
 // A transactional handler reads as it likes, and gives its writes to [Add]. They go into the one TransactWriteItems that holds
 // its claim and its messages. What it writes through the client is not protected; see [Guard].

@@ -1,4 +1,4 @@
-// Package memory keeps claims, records, sagas and an outbox in memory, for tests and examples. It implements the
+// Package memory is for tests and examples. It keeps claims, records, sagas and an outbox in memory. It implements the
 // contract of package store, except that its data is private to the process and lost when that exits.
 //
 // A whole service runs on it as a [Backend], also in a bubble of package testing/synctest. Create the store in

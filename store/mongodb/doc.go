@@ -1,5 +1,6 @@
-// Package mongodb keeps claims, records, sagas and the outbox in MongoDB: a replica set or a sharded cluster, from version
-// 7.0 on. It is a module of its own, so that only its users download the driver.
+// Package mongodb is for programs whose database is MongoDB. It keeps claims, records, sagas and the outbox in MongoDB: a
+// replica set or a sharded cluster, from version 7.0 on. It is a module of its own, so that only its users download the
+// driver.
 //
 //	client, err := mongo.Connect(mongodb.Guard(options.Client().ApplyURI(url)))
 //	st, err := mongodb.New(client.Database("shop"), mongodb.Config{})

@@ -44,8 +44,8 @@ type Config struct {
 	// TransactionLifetime is the servers' transactionLifetimeLimitSeconds, at least 4 s. A handler may take three quarters
 	// of it. Defaults to a minute, as the servers do.
 	TransactionLifetime time.Duration
-	// Locking says which ordering keys are locked. Defaults to [LockAll], or to [LockAsked] on a database that release
-	// a31056e4 has used, and e0af4f26 has not.
+	// Locking says which ordering keys are locked. Defaults to [LockAll]. After an upgrade, see
+	// docs/upgrading.md#other-differences.
 	Locking Locking
 	// Encryption encrypts the headers and payloads of messages and dead letters, sagas' data and answers. Package
 	// consumer/sealed has keys for it. Defaults to none.

@@ -1,5 +1,5 @@
-// Package postgres stores claims in Postgres, in the same transaction as the handler's writes. It is
-// the store that oncebox is designed for.
+// Package postgres is for programs whose database is Postgres. It stores claims in Postgres, in the same transaction as the
+// handler's writes. It is the store that oncebox is designed for.
 //
 // # Where to start
 //
@@ -67,7 +67,7 @@
 //
 // Messages can share a transaction, up to the server's max_locks_per_transaction (64 by default), since each claim
 // holds a lock. A batch ends early when a handler leaves state that the next one could see; "Batches" in
-// docs/consumers.md lists the causes and what else differs.
+// docs/batches.md lists the causes and what else differs.
 //
 // # PgBouncer
 //

@@ -1,4 +1,5 @@
-// Package storetest tests a backend against the contract of package store. Every backend runs it:
+// Package storetest is for authors of a backend. It tests a backend against the contract of package store. Every backend
+// runs it:
 //
 //	func TestContract(t *testing.T) {
 //		storetest.Run(t, func(t *testing.T) storetest.Backend { … })

@@ -1,6 +1,6 @@
-// Command oncebox is the command for operators of a store on Amazon DynamoDB. It has the commands of cmd/oncebox, except
-// those for sagas and deferred messages, and bench. It is a module of its own, so that the other links no SDK. Region and
-// credentials are found as by any program on the SDK. It also reads these variables:
+// Command oncebox is for operators of a store on Amazon DynamoDB. It has the commands of cmd/oncebox, except those for sagas
+// and deferred messages, and bench. It is a module of its own, so that the other links no SDK. Region and credentials are
+// found as by any program on the SDK. It also reads these variables:
 //
 //	ONCEBOX_DYNAMODB_TABLE        the name or the ARN of the store's table
 //	ONCEBOX_DYNAMODB_URL          another endpoint than the region's, such as an emulator

@@ -81,8 +81,8 @@ func listDeferredCommand() *cobra.Command {
 func retryDeferredCommand() *cobra.Command {
 	var consumer string
 	command := &cobra.Command{
-		Use: "retry [claim id]", Short: "End the pause of a consumer's deferred messages, or of one", Args: cobra.MaximumNArgs(1),
-		Long: "End the pause of a consumer's deferred messages, or of those of one claim.\n\n" +
+		Use: "retry [claim id]", Short: "End the wait of a consumer's deferred messages, or of one", Args: cobra.MaximumNArgs(1),
+		Long: "End the wait of a consumer's deferred messages, or of those of one claim.\n\n" +
 			"The consumer retries them at its next poll, in the order of their keys. A failure uses an attempt,\n" +
 			"as usual. Messages that are running, or that a dead letter holds, are left alone.",
 	}

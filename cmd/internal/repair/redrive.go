@@ -34,8 +34,8 @@ func redriveCommand() *cobra.Command {
 			"If a letter's consumer defers messages, it gets the letter through the database, and nothing is\n" +
 			"published. A letter that holds its key runs before the messages behind it.\n\n" +
 			"Otherwise a relay publishes the messages, and every consumer of the topic gets them.\n" +
-			"Other consumers of oncebox ack them without running. Those of an earlier release, and those of another\n" +
-			"topic named by --to, run them unless they have their claims; the output shows which do.\n\n" +
+			"Other consumers of oncebox ack them without running. Those of another topic, named by --to, run them\n" +
+			"unless they have their claims; the output shows which do.\n\n" +
 			"A letter is refused if its intent has taken effect through another message, or may have. --as-new\n" +
 			"runs it anyway and repeats the effect: a customer may be charged twice.\n\n" +
 			"--forecast and --until refuse letters that have changed since you inspected them. Start with\n" +

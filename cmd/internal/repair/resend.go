@@ -41,14 +41,12 @@ func ResendCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use: "resend", Short: "Resend the dead letters and dead messages of a passing fault", Args: cli.NoArguments,
 		Long: "Resend the dead letters and dead messages of a passing fault: a missing grant, a locked table, a\n" +
-			"pooler, a read-only database, a full stream, a recreated topic or a Redis replica. Earlier releases\n" +
-			"counted these faults against messages.\n\n" +
+			"pooler, a read-only database, a full stream, a recreated topic or a Redis replica.\n\n" +
 			"It selects dead letters of class exhausted, and dead outbox messages, by their stored errors. Start\n" +
 			"with --dry-run, and fix each CAUSE first.\n\n" +
 			"Letters are sent as by `oncebox dead redrive`: an intent that has taken effect is refused. Unless its\n" +
 			"consumer defers messages, every consumer of the topic gets the message.\n" +
-			"Other consumers of oncebox ack it without running. Those of an\n" +
-			"earlier release run it unless they have its claim; the output shows which do. Outbox messages are sent as by\n" +
+			"Other consumers of oncebox ack it without running. Outbox messages are sent as by\n" +
 			"`oncebox outbox retry`, with their original ids.",
 	}
 	flags := command.Flags()

@@ -1,6 +1,6 @@
-// Command oncebox is the command for operators of a store on MongoDB. It has the commands of cmd/oncebox, except bench,
-// and reads the address of the database from ONCEBOX_MONGODB_URL, as in mongodb://localhost/shop. It is a module of its
-// own, so that the other links no driver of MongoDB.
+// Command oncebox is for operators of a store on MongoDB. It has the commands of cmd/oncebox, except bench, and reads the
+// address of the database from ONCEBOX_MONGODB_URL, as in mongodb://localhost/shop. It is a module of its own, so that the
+// other links no driver of MongoDB.
 //
 // Exit status: 0 success, 1 failure, 2 usage error, 3 something is pending or needs attention.
 package main

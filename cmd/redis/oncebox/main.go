@@ -1,5 +1,5 @@
-// Command oncebox is the command for operators of a store on Redis or Valkey. It has the commands of cmd/oncebox that apply
-// to leased consumers. It is a module of its own, so that the other links no client of Redis. It reads these variables:
+// Command oncebox is for operators of a store on Redis or Valkey. It has the commands of cmd/oncebox that apply to leased
+// consumers. It is a module of its own, so that the other links no client of Redis. It reads these variables:
 //
 //	ONCEBOX_REDIS_URL     redis://host:6379/0, or rediss:// for TLS
 //	                      with Sentinel: redis://sentinel:26379/0?master_name=shop&addr=other:26379

@@ -232,7 +232,7 @@ func (r *Deployment) SignAll(ctx context.Context) error {
 		}
 		if one.Dispatcher != nil && one.Reading == "" && one.began == contract.Lenient {
 			one.Logger.WarnContext(ctx, "consumer keeps the lenient rules under which it began: it acks unknown types, and reads few names of types",
-				"consumer", one.Name, "next", "see docs/types.md, and Configure Reading: oncebox.Strict, or oncebox.Lenient to keep them without this line")
+				"consumer", one.Name, "next", "see docs/upgrading.md#rules-of-reading, and Configure Reading: oncebox.Strict, or oncebox.Lenient to keep them without this line")
 		}
 	}
 	r.peers.advance(s.at)

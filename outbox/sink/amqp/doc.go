@@ -1,5 +1,5 @@
-// Package amqp publishes an outbox to RabbitMQ, at least once: after a crash or a lost connection, a
-// message may be published again with the same message ID.
+// Package amqp is for programs that run their own relay. It publishes an outbox to RabbitMQ, at least once: after a crash or
+// a lost connection, a message may be published again with the same message ID.
 //
 //	sink, err := amqp.New(amqp.Config{URL: "amqp://localhost:5672"})
 //	relay, err := outbox.NewRelay(st, sink, outbox.RelayConfig{})

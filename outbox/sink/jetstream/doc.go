@@ -1,4 +1,5 @@
-// Package jetstream publishes an outbox to NATS JetStream, so that each message is stored in its stream exactly once.
+// Package jetstream is for programs that run their own relay. It publishes an outbox to NATS JetStream, so that each message
+// is stored in its stream exactly once.
 //
 //	conn, err := nats.Connect(url, nats.ReconnectBufSize(-1), nats.MaxReconnects(-1), nats.IgnoreAuthErrorAbort())
 //	js, err := jetstream.New(conn)

@@ -1,5 +1,5 @@
-// Package kafka publishes an outbox to Kafka. [New] publishes at least once. [NewTransactional]
-// publishes exactly once, as seen by consumers that read only committed messages.
+// Package kafka is for programs that run their own relay. It publishes an outbox to Kafka. [New] publishes at least once.
+// [NewTransactional] publishes exactly once, as seen by consumers that read only committed messages.
 //
 //	sink, err := kafka.NewTransactional(ctx, kafka.Config{Brokers: []string{"localhost:9092"}})
 //	relay, err := outbox.NewRelay(st, sink, outbox.RelayConfig{})

@@ -1,5 +1,5 @@
-// Package watermill publishes an outbox through any Watermill Publisher, at least once: after a crash,
-// a message may be published again with the same ID.
+// Package watermill is for programs that run their own relay. It publishes an outbox through any Watermill Publisher, at
+// least once: after a crash, a message may be published again with the same ID.
 //
 //	sink, err := watermill.New(publisher, watermill.Config{})
 //	relay, err := outbox.NewRelay(st, sink, outbox.RelayConfig{})

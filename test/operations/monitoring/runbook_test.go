@@ -61,7 +61,7 @@ func TestRunbook_SaysWhichAlertsCanWait(t *testing.T) {
 	}
 }
 
-// Installed alerts, dashboards and doctors point to the main branch, so their targets must stay.
+// Installed alerts, dashboards, errors and design documents point to the main branch, and so do readers' bookmarks. Their targets must stay.
 // Add to the list with each release, and never remove from it.
 func TestRunbook_ReleasedLinksStillWork(t *testing.T) {
 	t.Parallel()
