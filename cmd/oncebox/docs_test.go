@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
@@ -108,6 +110,34 @@ func mustBeThere(t *testing.T, page string, words []string, whole bool) {
 	} else if !command.Runnable() {
 		require.Empty(t, command.Flags().Args(), "%s: oncebox %s", page, words)
 	}
+}
+
+// The page's rows share out the tables: each counts those that fit its patterns, and no earlier row's.
+func TestDocs_CountTheTablesThatAreCreated(t *testing.T) {
+	t.Parallel()
+	db := pgtest.Migrated(t)
+	names := func(query string) []string {
+		rows, _ := db.Pool.Query(t.Context(), query, db.Schema) // CollectRows returns the error
+		all, err := pgx.CollectRows(rows, pgx.RowTo[string])
+		require.NoError(t, err)
+		return all
+	}
+	tables := names(`SELECT tablename FROM pg_tables WHERE schemaname = $1`)
+	page, err := os.ReadFile(docs + "/how-it-works.md")
+	require.NoError(t, err)
+	require.Contains(t, string(page), fmt.Sprintf("%d tables, %d views and %d functions", len(tables),
+		len(names(`SELECT viewname FROM pg_views WHERE schemaname = $1`)),
+		len(names(`SELECT routine_name FROM information_schema.routines WHERE routine_schema = $1`))))
+	readme, err := os.ReadFile("../../README.md")
+	require.NoError(t, err)
+	require.Contains(t, string(readme), fmt.Sprintf("creates %d tables", len(tables)))
+
+	for _, row := range regexp.MustCompile("(?m)^\\| `(.+)` \\| (\\d+) \\|").FindAllStringSubmatch(string(page), -1) {
+		before := len(tables)
+		tables = slices.DeleteFunc(tables, regexp.MustCompile("^("+strings.NewReplacer("`, `", "|", "*", ".*").Replace(row[1])+")$").MatchString)
+		require.Equal(t, row[2], fmt.Sprint(before-len(tables)), row[1])
+	}
+	require.Empty(t, tables)
 }
 
 // Each statement of the runbook runs, on tables as they are now.

@@ -55,7 +55,7 @@ var layers = []*layer{
 	{
 		name: "postgres", servers: "postgres nats", programs: []programs.Program{programs.PgBouncer, programs.Git},
 		packages: `store/postgres shards test/random/differential test/random/rig/... test/random/histories/...
-			test/random/world/... test/libraries/avro test/libraries/logins
+			test/random/world/... test/libraries/avro test/libraries/logins test/libraries/ratelimit
 			test/service/handlers test/libraries/databases/... test/libraries/appending test/faults/failover test/measure/growth`,
 		subjects: "store/postgres/... migrations " + ofEveryStore,
 	},
@@ -109,8 +109,8 @@ var layers = []*layer{
 		subjects: "cmd/internal/design/... cmd/internal/document internal/design/drawing internal/design/syntax",
 	},
 	{ // what the manual shows
-		name: "manual", servers: "postgres", programs: []programs.Program{programs.Prometheus, programs.Promtool, programs.Chromium},
-		packages: "test/operations/session test/operations/monitoring test/operations/console test/http/clients test/measure/limits",
+		name: "manual", servers: "postgres", programs: []programs.Program{programs.Prometheus, programs.Promtool, programs.Chromium, programs.Java},
+		packages: "test/operations/session test/operations/monitoring test/operations/console test/operations/quickstart test/http/clients test/measure/limits",
 		guests:   map[string]string{"cmd/oncebox": "TestDocs_ TestOperations_ TestSizing_ TestKubernetes_ TestDesign_(IsPutInto|Examples)", "examples": "TestFirst_"},
 	},
 	{name: "examples", servers: allServers, programs: append([]programs.Program{programs.MongoDB}, forBrokers...), packages: "examples/..."},

@@ -36,6 +36,8 @@ type Config struct {
 	Guarded bool
 	// GuardedPort is the loopback port of that listener. Defaults to a random one.
 	GuardedPort int
+	// Certificate is a PEM file with a key and its certificate. That listener then speaks TLS, and takes SCRAM-SHA-512. Optional.
+	Certificate string
 	// LoginLasts is when its clients have to log in again. Defaults to never.
 	LoginLasts time.Duration
 	// Join makes it a second broker of that one's cluster, which is the controller. Optional.
@@ -81,6 +83,14 @@ listener.name.guarded.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.sec
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 connections.max.reauth.ms=%[4]d
 super.users=User:ANONYMOUS
+`
+
+// secured are the settings with which that listener speaks TLS.
+const secured = `listener.security.protocol.map=PLAINTEXT:PLAINTEXT,GUARDED:SASL_SSL,CONTROLLER:PLAINTEXT
+sasl.enabled.mechanisms=SCRAM-SHA-512
+listener.name.guarded.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;
+ssl.keystore.type=PEM
+ssl.keystore.location=%s
 `
 
 // joins are the settings of a second broker.
@@ -157,6 +167,9 @@ func start(ctx context.Context, java, jars string, config Config) (_ *Server, er
 	}
 	if config.Guarded {
 		text += fmt.Sprintf(guards, config.Port, controller, guarded, config.LoginLasts.Milliseconds())
+	}
+	if config.Certificate != "" {
+		text += fmt.Sprintf(secured, config.Certificate)
 	}
 	if err := os.WriteFile(settings, []byte(text), 0o644); err != nil {
 		return nil, err

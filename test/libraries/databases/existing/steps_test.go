@@ -1,0 +1,117 @@
+package existing_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/metrics"
+	"github.com/oncebox/oncebox/migrations"
+	"github.com/oncebox/oncebox/outbox"
+	sink "github.com/oncebox/oncebox/outbox/sink/kafka"
+	"github.com/oncebox/oncebox/store/postgres"
+	"github.com/oncebox/oncebox/test/kit/brokers"
+)
+
+// observe is step 2 of docs/existing.md.
+func observe(ctx context.Context, st *postgres.SQLStore) (*consumer.Consumer, *metrics.Metrics, error) {
+	m, err := metrics.New(metrics.Config{}) // in Prometheus's default registry, which you serve
+	if err != nil {
+		return nil, nil, err
+	}
+	err = m.WatchStore(st, metrics.StoreConfig{})
+	if err != nil {
+		return nil, nil, err
+	}
+	sweeper, err := consumer.NewSweeper(st, consumer.SweeperConfig{OnEvent: m.Sweeper})
+	if err != nil {
+		return nil, nil, err
+	}
+	go func() { log.Print(sweeper.Run(ctx)) }()
+
+	sameOrder, err := consumer.JSONFingerprint(dedup.Schema{Action: "bill", Fields: []dedup.Field{{Name: "cents"}}})
+	if err != nil {
+		return nil, nil, err
+	}
+	billing, err := consumer.New(st, consumer.Config{
+		Name: "billing", Key: consumer.JSONFields("order_id"), Fingerprint: sameOrder, OnEvent: m.Consumer,
+		Horizon: 14 * 24 * time.Hour, Retention: 15 * 24 * time.Hour, // Kafka's defaults keep a record for up to 14 days
+		Mode: dedup.Observe,
+	})
+	return billing, m, err
+}
+
+// withRelay is the relay of step 3.
+func withRelay(ctx context.Context, st *postgres.SQLStore, m *metrics.Metrics, brokers []string, loop func(context.Context) error) error {
+	to, err := sink.NewTransactional(ctx, sink.Config{Brokers: brokers}) // TLS and SASL go into Options
+	if err != nil {
+		return err
+	}
+	defer to.Close()
+	relay, err := outbox.NewRelay(st, to, outbox.RelayConfig{OnEvent: m.Outbox})
+	if err != nil {
+		return err
+	}
+	return relay.RunAround(ctx, loop) // until your loop returns
+}
+
+// total adds up a metric of the default registry.
+func total(t *testing.T, name string) (sum int) {
+	t.Helper()
+	families, err := prometheus.DefaultGatherer.Gather()
+	require.NoError(t, err)
+	for _, family := range families {
+		for _, one := range family.GetMetric() {
+			if family.GetName() == name {
+				sum += int(one.GetCounter().GetValue() + one.GetGauge().GetValue())
+			}
+		}
+	}
+	return sum
+}
+
+func TestSteps_ObserveCountsTheDuplicatesThatEnforceThenSkips(t *testing.T) {
+	t.Parallel()
+	b := setup(t, brokers.Kafka, invoices)
+	require.NoError(t, migrations.UpSQL(t.Context(), b.db, migrations.Options{}))
+	st := b.store()
+	billing, m, err := observe(t.Context(), st)
+	require.NoError(t, err)
+	deliverTwice := func(ctx context.Context, id string, publish bool) error {
+		payload, err := json.Marshal(map[string]any{"order_id": id, "cents": 100})
+		for range 2 {
+			err = errors.Join(err, billing.Deliver(ctx, consumer.Delivery{Topic: "orders", Payload: payload, Sent: time.Now()}, func(ctx context.Context) error {
+				if _, err := st.Joined().ExecContext(ctx, `INSERT INTO invoices VALUES ($1, 100)`, id); err != nil || !publish {
+					return err
+				}
+				return outbox.Append(ctx, st, outbox.Message{Topic: b.topic, Key: id, Payload: payload})
+			}))
+		}
+		return err
+	}
+
+	require.NoError(t, deliverTwice(t.Context(), "o1", false))
+	require.Equal(t, 2, b.number(`SELECT count(*) FROM invoices`))
+	require.Equal(t, []int{1, 1}, []int{total(t, "oncebox_observed_total"), total(t, "oncebox_store_up")})
+
+	billing, err = consumer.New(st, consumer.Config{Name: "billing", Key: consumer.JSONFields("order_id"), OnEvent: m.Consumer})
+	require.NoError(t, err)
+	require.NoError(t, withRelay(t.Context(), st, m, []string{brokers.Environment().Kafka}, func(ctx context.Context) error {
+		err := deliverTwice(ctx, "o2", true)
+		assert.Eventually(t, func() bool { return err != nil || total(t, "oncebox_outbox_published_total") > 0 }, patience, 20*time.Millisecond)
+		return err
+	}))
+	require.Equal(t, 3, b.number(`SELECT count(*) FROM invoices`))
+	events, err := b.broker.Read(t.Context(), b.topic)
+	require.NoError(t, err)
+	require.Len(t, events, 1)
+}
