@@ -33,13 +33,15 @@ func (f Facts) ofRestore() (needs []Need) {
 type RestoreLeft struct {
 	// Replaying are the consumers that are not known to have finished all from before the restore, and Untold those whose broker can't tell.
 	Replaying, Untold []string
+	// Unwatched are the consumers of messages for which no service asks a broker, as in a loop. Nobody rewinds them, or sees their replay.
+	Unwatched []string
 	// Holding are the consumers with records whose outcome is unknown, and Unbooked those where all of these are known to be paid.
 	Holding, Unbooked []string
 	// Sign says why the store seems to have gone back once more, or is empty.
 	Sign string
 }
 
-// RestoreLeft needs Whole, Restore, Standings and Unbooked.
+// RestoreLeft needs Whole, Reports, Restore, Standings and Unbooked.
 func (f Facts) RestoreLeft() (left RestoreLeft) {
 	left.Sign = f.Restore.Sign
 	for _, name := range slices.Sorted(maps.Keys(f.Standings)) {
@@ -52,6 +54,13 @@ func (f Facts) RestoreLeft() (left RestoreLeft) {
 			left.Replaying = append(left.Replaying, name)
 		}
 	}
+	for _, one := range f.Reports {
+		name := one.Consumer.Name // a loop reports only while it gets messages, so an old report does not show that it had ended
+		if one.Settings.Front == "messages" && !one.Settings.Retired && f.Standings[name].At.IsZero() && !slices.Contains(left.Unwatched, name) {
+			left.Unwatched = append(left.Unwatched, name)
+		}
+	}
+	slices.Sort(left.Unwatched)
 	for _, one := range f.Whole.Consumers {
 		switch paid, _ := f.unbookedOf(one); {
 		case one.Unresolved == 0 || one.Shadow:
@@ -66,17 +75,25 @@ func (f Facts) RestoreLeft() (left RestoreLeft) {
 
 // String names the next step.
 func (l RestoreLeft) String() string {
-	switch {
-	case l.Sign != "":
+	if l.Sign != "" {
 		return "the database seems to have gone back once more, so stop the services, and begin again"
-	case len(l.Replaying) > 0:
-		return "now wait for the replay of " + quoted(l.Replaying) + ", which must have started since, and not be paused"
-	case len(l.Holding) > 0:
-		return "the replay is over, so now reconcile the payments of " + quoted(l.Holding)
-	case len(l.Unbooked) > 0:
-		return "the replay is over, so now book the payments of " + quoted(l.Unbooked) + " by hand, and complete their records"
-	case len(l.Untold) > 0:
-		return "end it once the senders of " + quoted(l.Untold) + " have sent again, and clients have stopped retrying"
 	}
-	return "the replay is over, so end it once clients have stopped retrying"
+	known, now, step := "the replay is over, so ", "now ", "end it once clients have stopped retrying"
+	switch {
+	case len(l.Replaying) > 0:
+		known, step = "", "wait for the replay of "+quoted(l.Replaying)+", which must have started since, and not be paused"
+	case len(l.Holding) > 0:
+		step = "reconcile the payments of " + quoted(l.Holding)
+	case len(l.Unbooked) > 0:
+		step = "book the payments of " + quoted(l.Unbooked) + " by hand, and complete their records"
+	case len(l.Untold) > 0:
+		known, now, step = "", "", "end it once the senders of "+quoted(l.Untold)+" have sent again, and clients have stopped retrying"
+	default:
+		now = ""
+	}
+	if len(l.Unwatched) > 0 {
+		return "no service replays for " + quoted(l.Unwatched) + ", so move each one's group back to before where it stood at the backup, " +
+			"or have its senders send again; when you see that it has caught up, " + step
+	}
+	return known + now + step
 }

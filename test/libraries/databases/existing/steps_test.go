@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log"
+	"syscall"
 	"testing"
 	"time"
 
@@ -14,6 +15,8 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/metrics"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/outbox"
@@ -52,7 +55,7 @@ func observe(ctx context.Context, st *postgres.SQLStore) (*consumer.Consumer, *m
 
 // withRelay is the relay of step 3.
 func withRelay(ctx context.Context, st *postgres.SQLStore, m *metrics.Metrics, brokers []string, loop func(context.Context) error) error {
-	to, err := sink.NewTransactional(ctx, sink.Config{Brokers: brokers}) // TLS and SASL go into Options
+	to, err := sink.New(sink.Config{Brokers: brokers}) // TLS and SASL go into Options
 	if err != nil {
 		return err
 	}
@@ -114,4 +117,21 @@ func TestSteps_ObserveCountsTheDuplicatesThatEnforceThenSkips(t *testing.T) {
 	events, err := b.broker.Read(t.Context(), b.topic)
 	require.NoError(t, err)
 	require.Len(t, events, 1)
+}
+
+func TestRestore_TellsALoopToMoveItsGroupBack(t *testing.T) {
+	t.Parallel()
+	b := setup(t, brokers.Kafka, invoices)
+	b.sendTwice(100)
+	process := b.live(job{Loop: "franz-go"})
+	b.drained()
+	b.until("it has reported", func() bool { return b.number(`SELECT count(*) FROM oncebox.report`) > 0 })
+	process.End(syscall.SIGKILL)
+
+	st, byAnn := roles.Of(b.store()), repair.Order{Who: "ann", Why: "restored"}
+	_, err := repair.BeginRestore{Order: byAnn}.Do(t.Context(), st)
+	require.NoError(t, err)
+	ended, err := repair.EndRestore{Order: byAnn}.Plan(t.Context(), st)
+	require.NoError(t, err)
+	require.Regexp(t, `^no service replays for "billing", so move each one's group back .* caught up, end it`, ended.Left.String())
 }
