@@ -116,7 +116,7 @@ func (d *DB) Explain(err error) error {
 			return &NoTables{d.Schema, err}
 		}
 	case InsufficientPrivilege: // only Check can name the missing privilege
-		return fmt.Errorf("%w: %w: `%s` prints the grants that the program needs", store.ErrNoRights, err, Command(d.Schema, "migrate", "grants", "--role", "ROLE"))
+		return fmt.Errorf("%w: %w: `%s` prints the grants that a service needs, and with --for operator those for repairs", store.ErrNoRights, err, Command(d.Schema, "migrate", "grants", "--role", "ROLE"))
 	}
 	return err
 }
