@@ -74,8 +74,8 @@ func TestStart_HasAtMost5000WordsWithItsCode(t *testing.T) {
 	require.LessOrEqual(t, words, 5000)
 }
 
-// everyday are terms of the glossary that Start has only in their everyday sense: a Kafka record, the API reference, to store, a cause.
-var everyday = []string{"record", "reference", "store", "cause"}
+// everyday are terms of the glossary that Start has only in their everyday sense: a Kafka record, the API reference, to store, a cause, version tags, Redis streams.
+var everyday = []string{"record", "reference", "store", "cause", "version", "stream"}
 
 func TestStart_ExplainsTwelveTermsAndUsesNoOthers(t *testing.T) {
 	t.Parallel()

@@ -202,6 +202,28 @@ func TestLoops_LoseAndDoubleNothingThroughDuplicatesPoisonAndKills(t *testing.T)
 	}
 }
 
+// A service publishes in transactions, and kafka-go takes their markers for records.
+func TestLoops_MakeNoLetterOfTheMarkerOfATransaction(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"kafka-go", "sarama", "franz-go"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := setup(t, brokers.Kafka, invoices)
+			producer, err := kgo.NewClient(kgo.SeedBrokers(brokers.Environment().Kafka), kgo.TransactionalID(b.topic), kgo.DefaultProduceTopic(b.topic))
+			require.NoError(t, err)
+			defer producer.Close()
+			for _, id := range []string{"o1", "o2"} { // with one key, so that the first marker lies between them
+				require.NoError(t, producer.BeginTransaction())
+				require.NoError(t, producer.ProduceSync(t.Context(), kgo.KeyStringRecord("ann", `{"id": "`+id+`", "cents": 100}`)).FirstErr())
+				require.NoError(t, producer.EndTransaction(t.Context(), kgo.TryCommit))
+			}
+			b.live(job{Loop: name})
+			b.until("both are billed", func() bool { return b.number(`SELECT count(*) FROM invoices`) == 2 })
+			require.Zero(t, b.number(`SELECT count(*) FROM oncebox.dead_letter`))
+		})
+	}
+}
+
 func (b *bed) store() *postgres.SQLStore {
 	st, err := postgres.NewSQL(b.db, postgres.Config{})
 	require.NoError(b.t, err)

@@ -2,6 +2,7 @@
 package loops
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,9 @@ func KafkaGo(ctx context.Context, reader *kafka.Reader, billing *consumer.Consum
 		m, err := reader.FetchMessage(ctx) // not ReadMessage, which commits first
 		if err != nil {
 			return err
+		}
+		if len(m.Key) == 4 && len(m.Value) == 6 && bytes.HasPrefix(m.Value, []byte{0, 0}) {
+			continue // the marker that ends a producer's transaction; other clients hide it
 		}
 		d := consumer.Delivery{Topic: m.Topic, OrderingKey: string(m.Key), Payload: m.Value, Sent: m.Time, Metadata: map[string]string{}}
 		for _, h := range m.Headers {
