@@ -108,7 +108,7 @@ func TestOrderTag_LeavesTheNewDurableOfALenientConsumerReadableWithoutOrder(t *t
 	s.start()
 	send(s, topic, Booked{"a1", "a"})
 	s.await(name+" claimed", 1)
-	require.Regexp(t, unorderedLine+".*a31056e4", b.log.String())
+	require.Regexp(t, unorderedLine+".*so that a rollback can read it", b.log.String())
 	conn, err := natsgo.Connect(url)
 	require.NoError(t, err)
 	defer conn.Close()
