@@ -44,6 +44,35 @@ func (f KeyFunc) Key(msg *message.Message) (dedup.Key, error) { return f(msg) }
 // the message.
 type FingerprintFunc func(msg *message.Message) (dedup.Fingerprint, error)
 
+// KeyOf takes the key from a function of a message's payload and headers, in the global scope. An empty result is [ErrNoKey]. The rules of
+// [Keyer] apply to id, so it must change neither argument. For the message's ID, [Join] it with [MessageUUID].
+func KeyOf(id func(payload []byte, metadata map[string]string) (string, error)) Keyer {
+	if id == nil {
+		return keyer{fault: errors.New("KeyOf: function is nil")}
+	}
+	return keyer{KeyFunc: func(msg *message.Message) (dedup.Key, error) {
+		found, err := id(msg.Payload, msg.Metadata)
+		if err == nil && found == "" {
+			err = ErrNoKey
+		}
+		return dedup.Key{Scope: dedup.Global, ID: found}, err
+	}}
+}
+
+// FingerprintOf returns a Config.Fingerprint that digests the result of content, which must be equal in all messages with one key. It may
+// have any bytes and any length. The rules of [Keyer] apply to content.
+func FingerprintOf(content func(payload []byte, metadata map[string]string) (string, error)) FingerprintFunc {
+	schema := dedup.Schema{Action: "content", Fields: []dedup.Field{{Name: "sha256"}}}
+	return func(msg *message.Message) (dedup.Fingerprint, error) {
+		found, err := content(msg.Payload, msg.Metadata)
+		if err != nil {
+			return dedup.Fingerprint{}, err
+		}
+		sum := sha256.Sum256([]byte(found))
+		return schema.Fingerprint(map[string]dedup.Value{"sha256": dedup.String(hex.EncodeToString(sum[:]))})
+	}
+}
+
 // ownKey returns the key that the program has set, which is nil if a service takes it from the types.
 func ownKey(key Keyer) Keyer {
 	if typed, ok := key.(decoded.Keyer); ok {
@@ -104,10 +133,41 @@ func faultOf(k Keyer) error {
 	return nil
 }
 
+// suspectName is the fault that [Sure] lifts.
+type suspectName struct{ error }
+
+func vetName(name string) error {
+	if err := dedup.VetName(name); err != nil {
+		return suspectName{fmt.Errorf("%w; if the producer writes it once and repeats it, as an event's own time, wrap the key in consumer.Sure", err)}
+	}
+	return nil
+}
+
+// Sure is key without the check of the names given to [JSONFields] and [Metadata]. It is for a value that its producer writes once, and
+// repeats on every retry, such as the time at which a sensor has measured. If a retry has another value, it takes effect again.
+func Sure(key Keyer) Keyer {
+	if key == nil {
+		return keyer{fault: faultOf(key)}
+	}
+	return madeOf([]Keyer{key}, keyer{key.Key, beyondNames(faultOf(key)), timed(key)})
+}
+
+// beyondNames returns the faults that are no [suspectName].
+func beyondNames(fault error) (rest error) {
+	if joined, is := fault.(interface{ Unwrap() []error }); is {
+		for _, one := range joined.Unwrap() {
+			rest = errors.Join(rest, beyondNames(one))
+		}
+	} else if !errors.As(fault, new(suspectName)) {
+		rest = fault
+	}
+	return rest
+}
+
 // Metadata takes the key from the named metadata entry, in the global scope. [New] rejects a name that
-// suggests a value that changes between retries; the check, dedup.VetName, is a heuristic.
+// suggests a value that changes between retries; the check, dedup.VetName, is a heuristic that [Sure] lifts.
 func Metadata(name string) Keyer {
-	fault := dedup.VetName(name)
+	fault := vetName(name)
 	if name == "" {
 		fault = errors.New("metadata name is empty")
 	}
@@ -293,11 +353,11 @@ var errNoPayload = fmt.Errorf("payload is empty: %w", ErrNoKey)
 
 // JSONFields takes the key from fields of a JSON payload, given as dotted paths, in the global scope. Each
 // must hold a string or an integer. A missing, null or empty field is an error, as is an empty or non-JSON
-// payload. [New] rejects paths that suggest a value that changes between retries.
+// payload. [New] rejects paths that suggest a value that changes between retries, unless they are in [Sure].
 func JSONFields(paths ...string) Keyer {
 	var faults []error
 	for _, path := range paths {
-		faults = append(faults, dedup.VetName(path))
+		faults = append(faults, vetName(path))
 		if path == "" {
 			faults = append(faults, errors.New("a JSON path is empty"))
 		}
@@ -400,6 +460,9 @@ func PayloadDigest(scope string, window time.Duration, instant func(msg *message
 // pointer, and supply a value when it is nil.
 func BusinessKey[T any, K comparable](pick func(T) K) Keyer {
 	fault := dedup.VetType(reflect.TypeFor[K]())
+	if fault != nil {
+		fault = fmt.Errorf("%w; for an event's own time, use consumer.Sure(consumer.JSONFields(…)) or consumer.KeyOf", fault)
+	}
 	if pick == nil {
 		fault = errors.Join(fault, errors.New("business key: pick function is nil"))
 	}

@@ -40,22 +40,25 @@ func TestKeys_FindTheIntent(t *testing.T) {
 		scope string
 		id    string
 	}{
-		"metadata":       {consumer.Metadata("event_id"), withMetadata("", "event_id", "e1"), "*", "e1"},
-		"message UUID":   {consumer.MessageUUID(), withMetadata(""), "*", "uuid-1"},
-		"a JSON field":   {consumer.JSONFields("order.id"), withMetadata(`{"order": {"id": "o1"}}`), "*", "o1"},
-		"a big integer":  {consumer.JSONFields("id"), withMetadata(`{"id": 9007199254740993}`), "*", "9007199254740993"},
-		"JSON fields":    {consumer.JSONFields("a", "b"), withMetadata(`{"a": "x", "b": 7}`), "*", "1:x,1:7"},
-		"first of":       {consumer.FirstOf(consumer.Metadata("event_id"), consumer.MessageUUID()), withMetadata(""), "*", "uuid-1"},
-		"joined":         {consumer.Join(consumer.Metadata("a"), consumer.Metadata("b")), withMetadata("", "a", "x", "b", "yz"), "*", "1:x,2:yz"},
-		"in a scope":     {consumer.InScope(consumer.Metadata("tenant"), consumer.Metadata("id")), withMetadata("", "tenant", "t1", "id", "i1"), "t1", "i1"},
-		"business key":   {consumer.BusinessKey(func(b body) string { return b.Order }), withMetadata(`{"order": "o1"}`), "*", "o1"},
-		"business keys":  {consumer.BusinessKey(func(b body) accountOrder { return accountOrder(b) }), withMetadata(`{"account": 7, "order": "o1"}`), "*", "3:1:7,4:2:o1"},
-		"binary event":   {consumer.CloudEvent(), withMetadata("", "ce-source", "/s", "ce-id", "1"), "*", "2:/s,1:1"},
-		"Kafka event":    {consumer.CloudEvent(), withMetadata("", "ce_source", "/s", "ce_id", "1"), "*", "2:/s,1:1"},
-		"AMQP event":     {consumer.CloudEvent(), withMetadata("", "cloudEvents:source", "/s", "cloudEvents:id", "1"), "*", "2:/s,1:1"},
-		"JSON event":     {consumer.CloudEvent(), withMetadata(`{"source": "/s", "id": "1"}`, "Content-Type", "application/cloudevents+json; charset=utf-8"), "*", "2:/s,1:1"},
-		"stable time":    {consumer.WithTime(consumer.Metadata("id"), noon), withMetadata("", "id", "i1"), "*", "i1"},
-		"payload digest": {consumer.PayloadDigest("meter-7", time.Hour, noon), withMetadata("x"), "meter-7", "64:2d711642b726b04401627ca9fbac32f5c8530fb1903cc4db02258717921a4881,6:493788"},
+		"metadata":        {consumer.Metadata("event_id"), withMetadata("", "event_id", "e1"), "*", "e1"},
+		"message UUID":    {consumer.MessageUUID(), withMetadata(""), "*", "uuid-1"},
+		"a JSON field":    {consumer.JSONFields("order.id"), withMetadata(`{"order": {"id": "o1"}}`), "*", "o1"},
+		"a big integer":   {consumer.JSONFields("id"), withMetadata(`{"id": 9007199254740993}`), "*", "9007199254740993"},
+		"JSON fields":     {consumer.JSONFields("a", "b"), withMetadata(`{"a": "x", "b": 7}`), "*", "1:x,1:7"},
+		"its own time":    {consumer.Sure(consumer.JSONFields("sensor", "timestamp")), withMetadata(`{"sensor": "s", "timestamp": 17}`), "*", "1:s,2:17"},
+		"a function":      {consumer.KeyOf(regionAndBody), withMetadata("o1", "region", "eu/"), "*", "eu/o1"},
+		"an empty result": {consumer.FirstOf(consumer.KeyOf(regionAndBody), consumer.MessageUUID()), withMetadata(""), "*", "uuid-1"},
+		"first of":        {consumer.FirstOf(consumer.Metadata("event_id"), consumer.MessageUUID()), withMetadata(""), "*", "uuid-1"},
+		"joined":          {consumer.Join(consumer.Metadata("a"), consumer.Metadata("b")), withMetadata("", "a", "x", "b", "yz"), "*", "1:x,2:yz"},
+		"in a scope":      {consumer.InScope(consumer.Metadata("tenant"), consumer.Metadata("id")), withMetadata("", "tenant", "t1", "id", "i1"), "t1", "i1"},
+		"business key":    {consumer.BusinessKey(func(b body) string { return b.Order }), withMetadata(`{"order": "o1"}`), "*", "o1"},
+		"business keys":   {consumer.BusinessKey(func(b body) accountOrder { return accountOrder(b) }), withMetadata(`{"account": 7, "order": "o1"}`), "*", "3:1:7,4:2:o1"},
+		"binary event":    {consumer.CloudEvent(), withMetadata("", "ce-source", "/s", "ce-id", "1"), "*", "2:/s,1:1"},
+		"Kafka event":     {consumer.CloudEvent(), withMetadata("", "ce_source", "/s", "ce_id", "1"), "*", "2:/s,1:1"},
+		"AMQP event":      {consumer.CloudEvent(), withMetadata("", "cloudEvents:source", "/s", "cloudEvents:id", "1"), "*", "2:/s,1:1"},
+		"JSON event":      {consumer.CloudEvent(), withMetadata(`{"source": "/s", "id": "1"}`, "Content-Type", "application/cloudevents+json; charset=utf-8"), "*", "2:/s,1:1"},
+		"stable time":     {consumer.WithTime(consumer.Metadata("id"), noon), withMetadata("", "id", "i1"), "*", "i1"},
+		"payload digest":  {consumer.PayloadDigest("meter-7", time.Hour, noon), withMetadata("x"), "meter-7", "64:2d711642b726b04401627ca9fbac32f5c8530fb1903cc4db02258717921a4881,6:493788"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -236,4 +239,44 @@ func TestNew_RetentionTooLongForAStableTimeIsRefused(t *testing.T) {
 			require.NoError(t, err)
 		})
 	}
+}
+
+func regionAndBody(payload []byte, metadata map[string]string) (string, error) {
+	return metadata["region"] + string(payload), nil
+}
+
+func TestSure_LiftsOnlyTheCheckOfNames(t *testing.T) {
+	t.Parallel()
+	faultOf := func(key consumer.Keyer) error {
+		_, err := consumer.New(memory.New(), consumer.Config{Name: "readings", Key: key})
+		return err
+	}
+	type reading struct{ Timestamp int64 }
+	for _, refused := range []consumer.Keyer{
+		consumer.JSONFields("sensor", "timestamp"), consumer.Metadata("date"), consumer.BusinessKey(func(r reading) reading { return r }),
+		consumer.Join(consumer.Sure(consumer.Metadata("date")), consumer.Metadata("ts")),
+	} {
+		require.ErrorContains(t, faultOf(refused), "consumer.Sure")
+	}
+	require.NoError(t, faultOf(consumer.Sure(consumer.JSONFields("sensor", "timestamp"))))
+	require.NoError(t, faultOf(consumer.Sure(consumer.Join(consumer.Metadata("date"), consumer.JSONFields("ts")))))
+	require.ErrorContains(t, faultOf(consumer.Sure(consumer.JSONFields("timestamp", ""))), "a JSON path is empty")
+	require.ErrorContains(t, faultOf(consumer.Sure(nil)), "is nil")
+	require.ErrorContains(t, faultOf(consumer.KeyOf(nil)), "is nil")
+	scoped := consumer.Sure(consumer.InScope(consumer.Metadata("a"), consumer.Metadata("b")))
+	require.ErrorContains(t, faultOf(consumer.InScope(consumer.Metadata("c"), scoped)), "InScope inside InScope")
+}
+
+func TestFingerprintOf_TellsAnyBytesApart(t *testing.T) {
+	t.Parallel()
+	of := func(payload string) dedup.Fingerprint {
+		found, err := consumer.FingerprintOf(regionAndBody)(withMetadata(payload))
+		require.NoError(t, err)
+		return found
+	}
+	require.True(t, of("\xff").Equal(of("\xff")))
+	require.False(t, of("\xff").Equal(of("\xfe")))
+	require.False(t, of("").Equal(of("\x00")))
+	_, err := consumer.FingerprintOf(func([]byte, map[string]string) (string, error) { return "", errors.ErrUnsupported })(withMetadata(""))
+	require.ErrorIs(t, err, errors.ErrUnsupported)
 }

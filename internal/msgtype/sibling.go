@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"time"
 	"unicode/utf8"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -43,6 +44,9 @@ func vary(field reflect.Value, number int) {
 		field.SetInt(field.Int() + int64(number))
 	case field.CanUint():
 		field.SetUint(field.Uint() + uint64(number)) //nolint:gosec // it is from 1 to 9
+	case field.Type() == reflect.TypeFor[time.Time]():
+		at, _ := field.Interface().(time.Time)
+		field.Set(reflect.ValueOf(at.Add(time.Duration(number) * time.Second)))
 	case field.Kind() == reflect.Array && field.Len() > 0:
 		vary(field.Index(field.Len()-1), number)
 	}

@@ -190,13 +190,21 @@ func (r *reader) note(word string, field Field, of reflect.Type) error {
 	switch word {
 	case "key":
 		r.Key = append(r.Key, field)
-		return errors.Join(vetPart(of), dedup.VetName(field.Path))
+		if err := dedup.VetName(field.Path); err != nil || field.Of == timeType {
+			return fmt.Errorf(`%w; if the producer writes it once and repeats it, as an event's own time, tag it with once:"key=sure"`, errors.Join(vetPart(of), err))
+		}
+		return vetPart(of)
+	case "key=sure":
+		if r.Key = append(r.Key, field); field.Of == timeType {
+			return nil
+		}
+		return vetPart(of)
 	case "order":
 		r.Order = append(r.Order, field)
 		return vetPart(of)
 	case "version":
 		r.Version = append(r.Version, field)
-		if zero := reflect.Zero(indirect(of)); !zero.CanInt() && !zero.CanUint() && zero.Type() != reflect.TypeFor[time.Time]() {
+		if zero := reflect.Zero(indirect(of)); !zero.CanInt() && !zero.CanUint() && zero.Type() != timeType {
 			return errors.New("a version is an integer or a time.Time")
 		}
 		return nil
@@ -209,6 +217,8 @@ func (r *reader) note(word string, field Field, of reflect.Type) error {
 	}
 	return fmt.Errorf(`%q is none of "key", "same", "order", "version", "nofingerprint" and "was=NAME"`, word)
 }
+
+var timeType = reflect.TypeFor[time.Time]()
 
 func vetPart(of reflect.Type) error {
 	if err := dedup.VetType(indirect(of)); err != nil {
@@ -329,6 +339,9 @@ func VersionOf(field Field, message reflect.Value) (int64, error) {
 func textOf(value reflect.Value) string {
 	if value.Kind() == reflect.String {
 		return value.String()
+	}
+	if at, is := value.Interface().(time.Time); is { // its zone is no part of it
+		return at.UTC().Format(time.RFC3339Nano)
 	}
 	if id, is := value.Interface().(encoding.TextMarshaler); is && value.Kind() == reflect.Array {
 		if text, err := id.MarshalText(); err == nil {

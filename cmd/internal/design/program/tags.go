@@ -91,7 +91,7 @@ func (r *reader) tagged(kind types.Type, word string, depth int) (paths []design
 	const deepest = 5
 	for name, field := range jsonFields(kind) {
 		words, has := field.tag.Lookup("once")
-		if slices.Contains(strings.Split(strings.ReplaceAll(words, " ", ""), ","), word) {
+		if slices.Contains(strings.Split(strings.NewReplacer(" ", "", "key=sure", "key").Replace(words), ","), word) {
 			paths = append(paths, fact(name, r.at(&ast.Ident{NamePos: field.Pos()})))
 		}
 		onlyRenamed := strings.Count(words, "was=") == strings.Count(words, ",")+1
