@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/destination"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/metered"
 	"github.com/oncebox/oncebox/internal/restore/whole"
@@ -126,9 +127,12 @@ func (c RelayConfig) validate() error {
 	return errors.Join(wrong...)
 }
 
+type ofSink = destination.Handle
+
 // Relay publishes an outbox's messages through a sink.
 type Relay struct {
 	forService
+	ofSink
 	store   store.Outbox
 	roles   *roles.Store
 	holdups store.HoldupReader // never nil
@@ -160,7 +164,7 @@ func NewRelay(st store.Outbox, sink Sink, config RelayConfig) (*Relay, error) {
 		return nil, fmt.Errorf("new relay: %w", err)
 	}
 	warnOfHiddenResumer(sink, config.Logger)
-	r := &Relay{store: st, sink: sink, config: config}
+	r := &Relay{ofSink: destination.HandleOf(*destination.Behind(sink)), store: st, sink: sink, config: config}
 	r.useRoles(found)
 	r.forService = metered.HandleOf(r.runAround)
 	return r, nil

@@ -17,8 +17,8 @@ import (
 // tracerName names this package in the spans that it makes by itself.
 const tracerName = "github.com/oncebox/oncebox/outbox"
 
-// destination returns the attributes common to both spans of a message. The ID may be a key, so it is omitted.
-func destination(topic, operation, kind string) trace.SpanStartEventOption {
+// spanOf returns the attributes common to both spans of a message. The ID may be a key, so it is omitted.
+func spanOf(topic, operation, kind string) trace.SpanStartEventOption {
 	return trace.WithAttributes(
 		attribute.String("messaging.operation.name", operation),
 		attribute.String("messaging.operation.type", kind),
@@ -34,7 +34,7 @@ func appending(ctx context.Context, topic string) context.Context {
 		return ctx
 	}
 	ctx, span := around.TracerProvider().Tracer(tracerName).Start(ctx, "append "+topic,
-		trace.WithSpanKind(trace.SpanKindProducer), destination(topic, "append", "create"))
+		trace.WithSpanKind(trace.SpanKindProducer), spanOf(topic, "append", "create"))
 	span.End()
 	return ctx
 }
@@ -63,7 +63,7 @@ func (w *worker) trace(one store.Outgoing, failed error, began, ended time.Time)
 		return
 	}
 	_, span := w.session.config.Tracer.Start(ctx, "publish "+one.Topic, trace.WithTimestamp(began),
-		trace.WithSpanKind(trace.SpanKindClient), destination(one.Topic, "publish", "send"))
+		trace.WithSpanKind(trace.SpanKindClient), spanOf(one.Topic, "publish", "send"))
 	if failed != nil {
 		span.SetStatus(codes.Error, "")
 		span.SetAttributes(attribute.String("error.type", classOf(failed)))

@@ -3,7 +3,6 @@ package amqp
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"strings"
 
 	rabbitmq "github.com/rabbitmq/amqp091-go"
@@ -22,24 +21,14 @@ func (c *connection) Destination(context.Context) destination.Broker {
 	}
 }
 
-// longestProperty is AMQP's limit, in bytes.
-const longestProperty = 255
-
-// Refuse rejects headers that RabbitMQ reserves, and properties that are too long; see [destination.Refusing]. It only warns
-// of a header that the sink leaves out, since its message arrives.
+// Refuse only warns of a header that the sink leaves out, since its message arrives; see [destination.Refusing].
 func (c *connection) Refuse(message store.Message) error {
-	for name, value := range message.Headers {
+	for name := range message.Headers {
 		switch strings.TrimSuffix(name, headers.Base64) {
 		case amqp.MetadataExchange, amqp.MetadataRoutingKey, amqp.MetadataRedelivered, amqp.MetadataMessageID, amqp.MetadataTimestamp:
 			// A handler has passed on what describes its own delivery. The next one gets new values.
 		case amqp.MetadataContentType, amqp.MetadataCorrelationID, amqp.MetadataType:
-			if len(value) > longestProperty {
-				return fmt.Errorf("Headers: the value of %q has %d bytes, more than AMQP's %d", name, len(value), longestProperty)
-			}
 		default:
-			if name == "CC" || name == "BCC" {
-				return fmt.Errorf("Headers: the name %q is reserved on RabbitMQ", name)
-			}
 			if strings.HasPrefix(name, "amqp_") && !c.warnedOfHeader.Swap(true) {
 				c.logger.Warn("a message is published without a header whose name begins with amqp_", "topic", message.Topic, "next", "rename the header")
 			}

@@ -7,26 +7,15 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/destination"
-	"github.com/oncebox/oncebox/store"
 )
 
 // Destination names the seed brokers, and the cluster's ID if it answers; see [destination.Named].
 func (c *connection) Destination(ctx context.Context) destination.Broker {
 	said, _ := c.admin.BrokerMetadata(ctx)
-	return destination.Broker{Kind: destination.Kafka, Hosts: destination.Hosts(strings.Join(c.config.Sink.Brokers, ",")), Cluster: said.Cluster}
-}
-
-const (
-	longestTopic = 249
-	topicLetters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
-)
-
-// Refuse rejects a topic whose name Kafka does not allow; see [destination.Refusing].
-func (*connection) Refuse(message store.Message) error {
-	if topic := message.Topic; len(topic) > longestTopic || topic == "." || topic == ".." || strings.Trim(topic, topicLetters) != "" {
-		return errors.New("Topic: on Kafka it has up to 249 ASCII letters, digits, dots, underscores and hyphens")
+	return destination.Broker{
+		Kind: destination.Kafka, Hosts: destination.Hosts(strings.Join(c.config.Sink.Brokers, ",")), Cluster: said.Cluster,
+		OwnRoute: c.config.Sink.Partitioner != nil,
 	}
-	return nil
 }
 
 // HasReadSince compares a group's committed offsets with those of the first records after a time; see whole.Positioned. Producers

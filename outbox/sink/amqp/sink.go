@@ -14,6 +14,7 @@ import (
 // Sink publishes to RabbitMQ with publisher confirms. It connects on first use, and reconnects when the
 // connection is lost. It is safe for concurrent use.
 type Sink struct {
+	forRelay
 	config  Config
 	room    chan struct{} // has a value for each message in flight
 	opening singleflight.Group
@@ -31,7 +32,9 @@ func New(config Config) (*Sink, error) {
 	if err := config.validate(); err != nil {
 		return nil, fmt.Errorf("new AMQP sink: %w", err)
 	}
-	return &Sink{config: config, room: make(chan struct{}, config.InFlight)}, nil
+	s := &Sink{config: config, room: make(chan struct{}, config.InFlight)}
+	s.forRelay = s.destination()
+	return s, nil
 }
 
 // Publish sends a page; see [outbox.Sink].

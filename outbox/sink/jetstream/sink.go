@@ -45,6 +45,7 @@ type Config struct {
 
 // Sink publishes to JetStream. It is safe for concurrent use.
 type Sink struct {
+	forRelay
 	shared sync.Map // the streams in which two different messages have had one ID
 
 	js     jetstream.JetStream
@@ -81,16 +82,19 @@ func New(js jetstream.JetStream, config Config) (*Sink, error) {
 	if config.InFlight < 1 || config.PublishTimeout < 0 {
 		return nil, fmt.Errorf("new JetStream sink: InFlight, PublishTimeout: %d and %v are not positive", config.InFlight, config.PublishTimeout)
 	}
-	if config.Subject == nil {
+	own := config.Subject != nil
+	if !own {
 		config.Subject = func(topic string) string { return topic }
 	}
 	publisher := newAsync(js.Conn(), config.PublishTimeout)
 	heard := hearRights(js.Conn())
 	heard.listen(func(string) bool { return true }, publisher.forbid)
-	return &Sink{
+	s := &Sink{
 		js: js, async: publisher, rights: heard, config: config, takers: newTakers(), latest: make(mark),
 		doubts: make(map[string]*doubts), tails: make(map[[2]string]*tail),
-	}, nil
+	}
+	s.forRelay = s.destination(own)
+	return s, nil
 }
 
 // PageMessages returns 2000. Pages can be large because a crash causes no duplicates, whatever their size.

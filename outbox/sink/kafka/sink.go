@@ -11,6 +11,7 @@ import (
 
 // Sink publishes at least once. It is safe for concurrent use; each bucket has connections of its own.
 type Sink struct {
+	forRelay
 	config Config
 
 	mu      sync.Mutex // guards the rest
@@ -22,6 +23,7 @@ var _ outbox.Pager = (*Sink)(nil)
 
 // New returns an at-least-once sink without connecting. The error names every invalid field of config.
 func New(config Config) (*Sink, error) {
+	to := config.destination()
 	config = config.withDefaults()
 	if err := config.validate(); err != nil {
 		return nil, fmt.Errorf("new Kafka sink: %w", err)
@@ -31,7 +33,7 @@ func New(config Config) (*Sink, error) {
 		return nil, fmt.Errorf("new Kafka sink: %w", err)
 	}
 	tried.client.Close()
-	return &Sink{config: config, buckets: make(map[place]*producer)}, nil
+	return &Sink{forRelay: to, config: config, buckets: make(map[place]*producer)}, nil
 }
 
 // PageMessages returns 1000, more than the default, since each page costs a request per broker and a

@@ -13,6 +13,7 @@ import (
 // Transactional is a sink that publishes exactly once, as seen by read_committed consumers. It is safe
 // for concurrent use. Each bucket opens connections of its own for its first message.
 type Transactional struct {
+	forRelay
 	config Config
 	shared *kgo.Client
 
@@ -36,6 +37,7 @@ var (
 // is not compacted or deletes by age or size, or if the relay lacks a permission on it. The error names every invalid
 // field of config or, if the topic can't be created, the command with which an administrator can create it.
 func NewTransactional(ctx context.Context, config Config) (*Transactional, error) {
+	to := config.destination()
 	config = config.withDefaults()
 	if err := config.validate(); err != nil {
 		return nil, fmt.Errorf("new transactional Kafka sink: %w", err)
@@ -53,7 +55,7 @@ func NewTransactional(ctx context.Context, config Config) (*Transactional, error
 		}
 		return nil, err
 	}
-	return &Transactional{config: config, shared: shared, buckets: make(map[place]*bucket), used: make(map[place]bool)}, nil
+	return &Transactional{forRelay: to, config: config, shared: shared, buckets: make(map[place]*bucket), used: make(map[place]bool)}, nil
 }
 
 // Resume fences the bucket's former owner; see [outbox.Resumer]. What that one has published last is read before the first page.

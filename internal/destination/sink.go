@@ -1,0 +1,55 @@
+package destination
+
+import (
+	"context"
+
+	"github.com/oncebox/oncebox/store"
+)
+
+// Sink is what a sink knows about where it publishes. A function is nil if it can't tell.
+type Sink struct {
+	// Name and Refuse are the methods of [Named] and [Refusing].
+	Name   func(ctx context.Context) Broker
+	Refuse func(message store.Message) error
+	// Route says where in the broker a message would go. It calls the program's code.
+	Route func(message store.Outgoing) string
+}
+
+// Handle is embedded by our sinks and by the relay, under an unexported name. That adds no method to their API.
+type Handle struct{ sink *Sink }
+
+// HandleOf returns a handle of its own copy of sink.
+func HandleOf(sink Sink) Handle { return Handle{&sink} }
+
+func (h Handle) destinationOfSink() *Sink { return h.sink }
+
+// Behind returns what the handle in a sink or a relay holds, or what its roles tell. It is never nil.
+func Behind(sink any) *Sink {
+	if held, has := sink.(interface{ destinationOfSink() *Sink }); has && held.destinationOfSink() != nil {
+		return held.destinationOfSink()
+	}
+	found := new(Sink)
+	if named, is := sink.(Named); is {
+		found.Name = named.Destination
+	}
+	if refusing, is := sink.(Refusing); is {
+		found.Refuse = refusing.Refuse
+	}
+	return found
+}
+
+// Of returns the broker of a sink or a connection, which is zero if it does not tell. It may ask the broker until ctx ends.
+func Of(ctx context.Context, sink any) Broker {
+	if name := Behind(sink).Name; name != nil {
+		return name(ctx)
+	}
+	return Broker{}
+}
+
+// Refuse returns why a sink or a connection could not send a message as it is, or nil.
+func Refuse(sink any, message store.Message) error {
+	if refuse := Behind(sink).Refuse; refuse != nil {
+		return refuse(message)
+	}
+	return nil
+}
