@@ -168,12 +168,7 @@ func TestMiddleware_HonestHandlersAreNotWarned(t *testing.T) {
 					_, err := handler(order(id))
 					require.NoError(t, err)
 				}
-				warnings := c.warnings()
-				if strings.Contains(name, "writes a log") && len(warnings) == 1 { // nothing tells it from a write that lacks the context
-					require.Contains(t, warnings[0], "with another context than its own")
-					return
-				}
-				require.Empty(t, warnings)
+				require.Empty(t, c.warnings())
 			})
 		})
 	}

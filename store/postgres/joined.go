@@ -7,10 +7,8 @@ import (
 	"errors"
 	"log/slog"
 
-	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/store/postgres/internal/joined"
-	"github.com/oncebox/oncebox/store/postgres/internal/sqltext"
 )
 
 // Joined returns a handle to give to GORM, sqlx, ent, bun or sqlc in place of the pool. A statement that has a handler's context, or
@@ -37,6 +35,9 @@ import (
 //   - a consumer's handler that returns nil after its context has ended, since a statement may have failed unseen
 //
 // A statement of a goroutine that outlives its handler fails with [store.ErrTxClosed], and is logged.
+//
+// A write that the handler's own goroutine makes without the handler's context runs on the pool, and is logged with its command and
+// table, at most once a minute for each. If it is meant to survive a rollback, make it through the pool itself.
 func (s *SQLStore) Joined() *sql.DB {
 	if s.lender.Load() == nil {
 		if own := joined.Open(s.pool, s.joiningOf, nil); !s.lender.CompareAndSwap(nil, own) {
@@ -49,7 +50,7 @@ func (s *SQLStore) Joined() *sql.DB {
 			return nil
 		}
 		return found
-	}, s.warnIfLeased)
+	}, s.warnIfStray)
 }
 
 // joins reports whether the program has called Joined.
@@ -61,16 +62,6 @@ func (s *SQLStore) joiningOf(ctx context.Context) joined.Handler {
 		return nil
 	}
 	return joining{tx, s}
-}
-
-func (s *SQLStore) warnIfLeased(ctx context.Context, query string) {
-	switch sqltext.FirstWord(query) {
-	case "INSERT", "UPDATE", "DELETE", "MERGE":
-		if _, err := provider.Reference(ctx); !errors.Is(err, provider.ErrNoIntent) && !s.toldOfLeased.Swap(true) {
-			s.logger.WarnContext(ctx, "a leased handler writes outside of its settlement", "risk", "a retry repeats the write",
-				"next", "write in the function of consumer.Settle, with the context that this function is given")
-		}
-	}
 }
 
 var errEndedUnseen = errors.New("the handler has returned nil after its context had ended, so one of its statements may not have run")

@@ -19,7 +19,7 @@ type signs struct {
 
 // watchedContext notes who waits on a handler's context. Neither a pool that is already open nor a [database/sql.Tx] has
 // a hook, but both call Done before they hand out a connection. A context with a deadline or cancellation of its own
-// hides that, and takes a [glance].
+// hides that.
 type watchedContext struct {
 	context.Context //nolint:containedctx // it is one
 	signs           *signs

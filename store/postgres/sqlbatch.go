@@ -125,6 +125,7 @@ func (b *sqlBatch) Context(parent context.Context, claim int) context.Context {
 	}
 	b.ownLock.watchBatch(parent, &b.store.ledger, b.use, b.claims[claim].ID)
 	b.handlers[claim].ends = parent.Done()
+	b.handlers[claim].noteGoroutine()
 	return context.WithValue(b.watch(parent, &b.signs), sqlTxKey{}, b.handlers[claim])
 }
 

@@ -53,11 +53,6 @@ func checkStrayWrites[Tx any](s *shop[Tx], inTx func(context.Context, Tx) error,
 	t := s.t
 	publish := func(ctx context.Context) error { return oncebox.Publish(ctx, "invoices", Invoiced{"o"}) }
 	unseen := context.WithoutCancel
-	derived := func(ctx context.Context, statement func(context.Context) error) error {
-		ctx, cancel := context.WithTimeout(ctx, patience)
-		defer cancel()
-		return errors.Join(statement(ctx), statement(ctx), statement(ctx)) // a glance may miss what takes little of a run
-	}
 	requests := make(chan chan error)
 	defer close(requests)
 	go func() {
@@ -81,12 +76,6 @@ func checkStrayWrites[Tx any](s *shop[Tx], inTx func(context.Context, Tx) error,
 		"right-busy-publish":  func(ctx context.Context, _ Tx) error { return errors.Join(busy(), publish(ctx)) },
 		"right-busy-unseen":   func(ctx context.Context, tx Tx) error { return errors.Join(busy(), inTx(unseen(ctx), tx)) },
 		"right-reads":         func(ctx context.Context, tx Tx) error { return errors.Join(inTx(ctx, tx), read(ctx)) },
-
-		// These may be meant, so the doctor is not told.
-		"suspect-derived-publish":       func(ctx context.Context, _ Tx) error { return errors.Join(derived(ctx, exec), publish(ctx)) },
-		"suspect-derived-both":          func(ctx context.Context, tx Tx) error { return errors.Join(inTx(ctx, tx), derived(ctx, exec), busy()) },
-		"suspect-derived-query-publish": func(ctx context.Context, _ Tx) error { return errors.Join(derived(ctx, query), publish(ctx)) },
-		"suspect-query-both":            func(ctx context.Context, tx Tx) error { return errors.Join(inTx(ctx, tx), derived(ctx, query)) },
 	}
 	for name, handle := range handlers {
 		oncebox.Handle(s.Service, name, "orders", func(ctx context.Context, tx Tx, _ OrderPlaced) error { return handle(ctx, tx) })
@@ -99,9 +88,7 @@ func checkStrayWrites[Tx any](s *shop[Tx], inTx func(context.Context, Tx) error,
 		protected := protector.Middleware(handler)
 		warned := func() int { return strings.Count(s.log.String(), `outside of its claim" consumer=`+name+" ") }
 		isWrong, runs := strings.HasPrefix(name, "wrong"), 21
-		if strings.Contains(name, "suspect") { // these show only at a glance
-			runs = 5000
-		} else if strings.Contains(name, "busy") {
+		if strings.Contains(name, "busy") {
 			runs = 200
 		}
 		for i := 0; i < 21 || i < runs && warned() == 0; i++ {
@@ -109,8 +96,7 @@ func checkStrayWrites[Tx any](s *shop[Tx], inTx func(context.Context, Tx) error,
 			require.NoError(t, err)
 			require.NoError(t, errorOf(protected(msg)))
 		}
-		warnings := strings.Count(name, "wrong") + strings.Count(name, "suspect")
-		require.Equal(t, warnings, warned(), "%s\n%s", name, &s.log)
+		require.Equal(t, strings.Count(name, "wrong"), warned(), "%s\n%s", name, &s.log)
 
 		next, err := consumer.New(s.Store(), config.Config) // it reports with its first message
 		require.NoError(t, err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"sync"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
@@ -180,6 +182,38 @@ func TestJoined_ALeasedHandlersWriteOutsideOfItsSettlementIsLogged(t *testing.T)
 				return consumer.Settle(outer, func(own context.Context) error { return insert([]context.Context{own, outer}[i], j.db, id) })
 			}))
 			require.Equal(t, i, strings.Count(j.log.String(), "a leased handler writes outside of its settlement"))
+		}
+	})
+}
+
+func TestJoined_EachWriteWithoutTheContextIsLoggedHoweverRareItIs(t *testing.T) {
+	onEachDriver(t, func(t *testing.T, j *joined) {
+		none := context.Background()
+		strays := ways(t, j.db)
+		strays["with"] = func(ctx context.Context, id string) error {
+			return j.db.QueryRowContext(ctx, `WITH made AS (`+insertInvoice+` RETURNING 1) SELECT count(*) FROM made`, id).Scan(new(int))
+		}
+		for name, write := range strays {
+			billing, err := consumer.New(j.st, consumer.Config{Name: strings.ReplaceAll(name, " ", "-"), Key: consumer.NoMessages(), Logger: j.logger()})
+			require.NoError(t, err)
+			run := func(id string, handle func(context.Context) error) error {
+				_, err := billing.Do(t.Context(), dedup.Key{Scope: dedup.Global, ID: id}, handle)
+				return err
+			}
+			j.log.Reset()
+			for i := range 3 {
+				require.NoError(t, run(fmt.Sprint(i), func(ctx context.Context) error {
+					var request errgroup.Group // other code writes meanwhile
+					request.Go(func() error { return write(none, fmt.Sprint(name, "request", i)) })
+					return errors.Join(request.Wait(), write(ctx, fmt.Sprint(name, i)), j.db.QueryRowContext(none, `SELECT 1`).Scan(new(int)))
+				}))
+			}
+			require.NoError(t, write(none, name+"after"))
+			require.Empty(t, j.log.String(), name)
+
+			require.ErrorIs(t, run("rare", func(context.Context) error { return errors.Join(write(none, name+"secret"), io.EOF) }), io.EOF)
+			require.Regexp(t, `outside of its claim" consumer=\S+ seen="the handler has run INSERT invoices without its context"`, j.log.String(), name)
+			require.NotContains(t, j.log.String(), "secret")
 		}
 	})
 }

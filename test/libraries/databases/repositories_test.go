@@ -4,9 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
 	"io/fs"
-	"strings"
 	"testing"
 
 	"entgo.io/ent/dialect"
@@ -113,13 +111,10 @@ func TestJoined_ARepositoryThatTakesNoContextIsNoticed(t *testing.T) {
 				bill := open(t, j.db, j.driver)
 				billing, err := consumer.New(j.st, consumer.Config{Name: "billing", Key: consumer.MessageUUID(), Logger: j.logger()})
 				require.NoError(t, err)
-				for run := 0; !strings.Contains(j.log.String(), "outside of its claim"); run++ {
-					require.Less(t, run, 5000)
-					id := fmt.Sprint("o", run)
-					require.NoError(t, billing.Deliver(t.Context(), consumer.Delivery{Topic: "orders", ID: id}, func(ctx context.Context) error {
-						return errors.Join(bill(ctx, order{id, 1}), bill(context.Background(), order{id + " again", 1}))
-					}))
-				}
+				require.NoError(t, billing.Deliver(t.Context(), consumer.Delivery{Topic: "orders", ID: "o1"}, func(ctx context.Context) error {
+					return errors.Join(bill(ctx, order{"o1", 1}), bill(context.Background(), order{"o1 again", 1}))
+				}))
+				require.Contains(t, j.log.String(), `outside of its claim" consumer=billing seen="the handler has run INSERT invoices without its context"`)
 			})
 		})
 	}

@@ -149,7 +149,7 @@ func (s *Savepoints) begin(ctx context.Context, tx *sql.Tx, options *sql.TxOptio
 	if _, err := s.control(ctx, tx, `SAVEPOINT `+own.name); err != nil {
 		return nil, s.refuseAfter(err)
 	}
-	s.stack, s.owner = append(s.stack, own), goroutine()
+	s.stack, s.owner = append(s.stack, own), Goroutine()
 	return own, nil
 }
 

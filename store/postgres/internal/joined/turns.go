@@ -19,8 +19,8 @@ const mostWait = time.Minute
 var errWaited = errors.New("a statement has waited for the transaction of another goroutine of its handler; " +
 	"run it in that transaction, or don't wait for it there")
 
-// goroutine returns the number of the calling one. Go has no other way to tell; its stack begins with "goroutine 7 [running]".
-func goroutine() string {
+// Goroutine returns the number of the calling one. It does not stop the world. Go has no other way to tell; its stack begins with "goroutine 7 [running]".
+func Goroutine() string {
 	var stack [32]byte
 	number, _, _ := bytes.Cut(stack[:runtime.Stack(stack[:], false)], []byte(" ["))
 	return string(number)
@@ -33,7 +33,7 @@ func inTurn(ctx context.Context, of Handler, own *savepoint, statements func(*sq
 	for {
 		var free chan struct{}
 		err := use(ctx, of, func(tx *sql.Tx, all *Savepoints) error {
-			if own != nil || all.isFree() || all.owner == goroutine() {
+			if own != nil || all.isFree() || all.owner == Goroutine() {
 				return statements(tx, all)
 			}
 			if all.freed == nil {

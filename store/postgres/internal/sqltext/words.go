@@ -44,6 +44,37 @@ func ReadStatements(sql string) (does string, names []string) {
 	return readWords(words)
 }
 
+// FirstWrite returns the command and the target of the first write in a text, as in "INSERT invoice", or "". That has no
+// constant. A SELECT counts as a read, although a function in it may write.
+func FirstWrite(sql string) string {
+	if FirstWord(sql) == "SELECT" && !strings.Contains(sql, ";") {
+		return ""
+	}
+	words, before := wordsOf(sql), ";"
+	for i, word := range words {
+		begins, inWith := before == ";", before == "(" || before == ")"
+		switch before = word; word {
+		case "insert", "update", "delete", "merge":
+			begins = begins || inWith
+		case "truncate", "copy", "call":
+		default:
+			continue
+		}
+		if !begins {
+			continue
+		}
+		at := i + 1
+		for slices.Contains([]string{"into", "from", "only", "table"}, wordAt(words, at)) {
+			at++
+		}
+		if wordAt(words, at+1) == "." {
+			at += 2
+		}
+		return strings.ToUpper(word) + " " + strings.TrimPrefix(wordAt(words, at), `"`)
+	}
+	return ""
+}
+
 // ReadFunction is ReadStatements for the body of a function in SQL or PL/pgSQL.
 func ReadFunction(body string) (does string, names []string) {
 	words, before := wordsOf(body), ";"

@@ -59,3 +59,21 @@ func TestCatchesLocks(t *testing.T) {
 		require.Equal(t, catches, CatchesLocks("BEGIN UPDATE others SET n = 1; EXCEPTION "+handler+"\nNULL; END"), handler)
 	}
 }
+
+func TestFirstWrite_NamesTheCommandAndItsTargetAndNoConstant(t *testing.T) {
+	t.Parallel()
+	for sql, want := range map[string]string{
+		`insert into invoice values ('secret')`:                           "INSERT invoice",
+		"-- name: Pay :exec\nUPDATE ONLY \"shop\".\"Order\" SET paid = 1": "UPDATE Order",
+		`WITH gone AS (DELETE FROM cart RETURNING *) SELECT * FROM gone`:  "DELETE cart",
+		`WITH due AS (SELECT 1) MERGE INTO stock USING due ON true`:       "MERGE stock",
+		`SELECT 1; TRUNCATE TABLE cart`:                                   "TRUNCATE cart",
+		`CALL pay(1)`:                                                     "CALL pay",
+		`SELECT * FROM cart FOR UPDATE;`:                                  "",
+		`WITH a AS (SELECT 'insert into b') SELECT count(*) copy FROM a`:  "",
+		`SET lock_timeout = 1`:                                            "",
+		``:                                                                "",
+	} {
+		require.Equal(t, want, FirstWrite(sql), sql)
+	}
+}
