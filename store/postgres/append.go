@@ -196,6 +196,9 @@ func (a txAppender) Append(ctx context.Context, messages ...store.Message) error
 	if handlers, ok := a.tx.(*managedTx); ok {
 		return handlers.append(ctx, a.ledger, messages)
 	}
+	if own, ok := a.tx.(*joinedTx); ok && own.own != nil {
+		return own.run(ctx, "INSERT", func(_ pgxQuerier, held *managedTx) error { return held.append(ctx, a.ledger, messages) })
+	}
 	messages = withIDs(messages)
 	if err := a.ledger.encrypt(messages); err != nil {
 		return err

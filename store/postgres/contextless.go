@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/joined"
 	"github.com/oncebox/oncebox/store/postgres/internal/sqltext"
@@ -15,6 +16,17 @@ import (
 
 // A statement that lacks its handler's context has nothing else of the handler than its goroutine. So a store whose program has
 // called Joined knows on which goroutines its handlers run.
+
+// handles is what a store needs to report the statements of its handles.
+type handles struct {
+	handling handling
+	logger   *slog.Logger
+	warnings *logs.Tally
+}
+
+func newHandles(config Config) handles {
+	return handles{logger: logs.Or(config.Logger), warnings: new(logs.Tally)}
+}
 
 // handling holds the consumers of the handlers that are running, by goroutine. The zero value is ready.
 type handling struct {
@@ -44,11 +56,11 @@ func (t *handlerTx) noteGoroutine() {
 	}
 }
 
-// warnIfStray is told of each statement that the handle sends to the pool.
-func (s *SQLStore) warnIfStray(ctx context.Context, query string) {
+// warnIfStray is told of each statement that the handle sends to the pool. observed means that it has a handler's context.
+func (s *handles) warnIfStray(ctx context.Context, query string, observed bool) {
 	_, noLease := provider.Reference(ctx)
 	leased := !errors.Is(noLease, provider.ErrNoIntent)
-	if !leased && (s.handling.count.Load() == 0 || s.joiningOf(ctx) != nil) { // with its context, it is one of observe mode
+	if !leased && (s.handling.count.Load() == 0 || observed) {
 		return
 	}
 	write := sqltext.FirstWrite(query)

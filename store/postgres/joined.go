@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/store/postgres/internal/joined"
 )
@@ -50,7 +51,7 @@ func (s *SQLStore) Joined() *sql.DB {
 			return nil
 		}
 		return found
-	}, s.warnIfStray)
+	}, func(ctx context.Context, query string) { s.warnIfStray(ctx, query, s.joiningOf(ctx) != nil) })
 }
 
 // joins reports whether the program has called Joined.
@@ -90,9 +91,7 @@ func (j joining) Use(ctx context.Context, late error, statements func(*sql.Tx) e
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.outgoing.closed {
-		j.of.warnings.Log(ctx, j.of.logger, slog.LevelError, "outlives", "a statement was refused, since its handler has returned",
-			"claim", t.outgoing.ids.Claim.String(), "risk", "what it would have written is missing",
-			"next", "wait for your goroutines in the handler, or give them a context of their own")
+		j.of.reportLate(ctx, t.outgoing.ids.Claim)
 		return late
 	}
 	if t.unit != nil {
@@ -101,4 +100,10 @@ func (j joining) Use(ctx context.Context, late error, statements func(*sql.Tx) e
 	}
 	t.guard(ctx)
 	return statements(t.Tx)
+}
+
+func (s *handles) reportLate(ctx context.Context, claim dedup.ClaimID) {
+	s.warnings.Log(ctx, s.logger, slog.LevelError, "outlives", "a statement was refused, since its handler has returned",
+		"claim", claim.String(), "risk", "what it would have written is missing",
+		"next", "wait for your goroutines in the handler, or give them a context of their own")
 }

@@ -30,7 +30,7 @@ type outgoing struct {
 // append adds messages that have already been validated.
 func (t *managedTx) append(ctx context.Context, l *ledger, messages []store.Message) error {
 	root := t.root()
-	return root.must(func() error {
+	return t.must(func() error {
 		added := rebuild.Assign(ctx, &root.outgoing.ids, messages)
 		if err := l.encrypt(added); err != nil {
 			return err

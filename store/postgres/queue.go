@@ -113,7 +113,7 @@ func (t *managedTx) queue(ctx context.Context, sql string, args []any) error {
 
 // must is use for what a handler queues or publishes.
 func (t *managedTx) must(call func() error) error {
-	return t.use(func() error { return t.mustHaveRun(call()) })
+	return t.use(func() error { return t.root().mustHaveRun(call()) })
 }
 
 // mustHaveRun forbids COMMIT if err has left the transaction healthy, so that nothing else would. Its caller holds

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -125,6 +126,9 @@ type Store struct {
 	settlers chan struct{}
 
 	catalogs catalog.Cache // empty until a batch has asked
+
+	joins atomic.Bool // the program has called Joined
+	handles
 }
 
 // MaxUnits returns the size of the pool; see [store.Limited].
@@ -207,6 +211,7 @@ func New(pool *pgxpool.Pool, config Config) (*Store, error) {
 		from:     from,
 		end:      deadline.New(config.EndTimeout, errEndTimeout),
 		hooked:   from.Hooked(),
+		handles:  newHandles(config),
 		settlers: make(chan struct{}, connections-connections/4),
 	}
 	offer := namespace.Of(pool)

@@ -50,6 +50,7 @@ type managedTx struct {
 	number  int        // of its claim in a batch
 	given   bool       // by WithTx, so that it may be a mock, and ends elsewhere
 	over    bool       // the savepoint was committed or rolled back; guarded by mu
+	held    bool       // it is what the handle of Joined uses, which holds the mutex meanwhile
 
 	used atomic.Bool // by a handler, or by the store for one
 
@@ -58,6 +59,8 @@ type managedTx struct {
 	reason   error // why it is closed
 	leaves   bool  // see gist
 	outgoing outgoing
+	ends     <-chan struct{} // with its handler's context
+	leave    func()          // see noteHandler
 }
 
 // shared is what the handlers of a batch share, which use a transaction one after another.
@@ -65,6 +68,11 @@ type shared struct {
 	gists    *sqltext.Gists // nil for one of WithTx
 	setbacks *setbacks
 	signs    signs
+
+	store      *Store // nil for one of WithTx
+	savepoints joined.Savepoints
+	// types is held while the handle of Joined uses the connection's map of types, which it must not once closed is set.
+	types sync.Mutex
 
 	mu       sync.Mutex       // guards the rest, and makes calls take turns
 	cause    error            // the statement that has aborted the transaction or closed its connection
@@ -103,10 +111,15 @@ func (t *managedTx) use(call func() error) error {
 // ask runs call unless the transaction is closed or has ended, and records whether it failed or ended the transaction.
 func (t *managedTx) ask(call func() error) error {
 	root := t.root()
-	root.mu.Lock()
-	defer root.mu.Unlock()
+	if !t.held {
+		root.mu.Lock()
+		defer root.mu.Unlock()
+	}
 	if root.closed {
 		return root.reason
+	}
+	if !t.held {
+		root.savepoints.Cross()
 	}
 	if open := root.open; open != nil {
 		root.open = nil
@@ -148,6 +161,7 @@ func (t *managedTx) healthy() bool {
 }
 
 func (t *managedTx) close() {
+	t.checkHandle()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.seal()
@@ -155,8 +169,14 @@ func (t *managedTx) close() {
 
 // seal is close for callers that hold the mutex.
 func (t *managedTx) seal() {
+	t.types.Lock()
+	defer t.types.Unlock()
 	if !t.closed {
 		t.closed, t.reason = true, store.ErrTxClosed
+	}
+	if t.leave != nil {
+		t.leave()
+		t.leave = nil
 	}
 }
 
@@ -262,19 +282,24 @@ func (t *managedTx) Rollback(ctx context.Context) error {
 		if err := t.inner.Rollback(ctx); err != nil || ended {
 			return err // nothing was undone, so what is queued still has to run
 		}
-		// Invariant: statements queued before the savepoint were sent with it.
-		t.root().queued, t.root().cause, t.root().roles.undone = nil, nil, true
-		if t.root().eager { // a handler may go on with what it has got in the savepoint
-			t.root().goUnseen()
-			if err := t.root().sendQueued(ctx); err != nil {
-				return err
-			}
-		}
-		if t.root().exposed.lent { // the guard may have gone with the savepoint
-			return t.root().expose(ctx, true)
-		}
-		return nil
+		return t.root().wentBack(ctx)
 	})
+}
+
+// wentBack follows the rollback to a savepoint. Its caller holds the mutex.
+func (t *managedTx) wentBack(ctx context.Context) error {
+	// Invariant: statements queued before the savepoint were sent with it.
+	t.queued, t.cause, t.roles.undone = nil, nil, true
+	if t.eager { // a handler may go on with what it has got in the savepoint
+		t.goUnseen()
+		if err := t.sendQueued(ctx); err != nil {
+			return err
+		}
+	}
+	if t.exposed.lent { // the guard may have gone with the savepoint
+		return t.expose(ctx, true)
+	}
+	return nil
 }
 
 func (t *managedTx) refuse() error {
@@ -440,7 +465,7 @@ func (t *managedTx) goUnseen() {
 
 // oneRow is the answer of QueryRow.
 type oneRow struct {
-	tx   *managedTx
+	tx   *managedTx // nil if the rows have been read whole
 	rows pgx.Rows
 }
 
@@ -448,14 +473,14 @@ type oneRow struct {
 func (r oneRow) Scan(into ...any) error {
 	defer r.rows.Close()
 	if !r.rows.Next() {
-		if err := r.rows.Err(); err != nil {
+		if err := r.rows.Err(); err != nil && r.tx != nil {
 			return r.tx.use(func() error { return err })
 		}
-		return pgx.ErrNoRows
+		return cmp.Or(r.rows.Err(), pgx.ErrNoRows)
 	}
 	err := r.rows.Scan(into...)
 	r.rows.Close()
-	return errors.Join(err, r.rows.Err())
+	return cmp.Or(err, r.rows.Err())
 }
 
 // WithTx returns a copy of ctx in which [TxFrom] finds tx, so that a handler can run without a consumer

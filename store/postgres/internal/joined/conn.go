@@ -20,7 +20,7 @@ type conn struct {
 	// While the program has a transaction open, one of these is set. It is undecided if it has no context, and no statement yet.
 	undecided *sql.TxOptions
 	onPool    *sql.Tx
-	inHandler *savepoint
+	inHandler *Savepoint
 	lent      bool // it is the handler's own; see Lend
 }
 
@@ -52,7 +52,7 @@ func (c *conn) route(ctx context.Context) error {
 	switch found := c.find(ctx); {
 	case c.lent:
 	case c.onPool != nil && found != nil, c.inHandler != nil && found != nil && found.Savepoints() != c.handler.Savepoints():
-		return refuse(ctx, found, errForeignTx)
+		return Refuse(ctx, found, ErrForeignTx)
 	case c.inHandler != nil:
 	case found != nil:
 		c.handler = found
@@ -72,9 +72,7 @@ func (c *conn) run(ctx context.Context, query string, statement func(on session)
 	}
 	switch {
 	case c.handler != nil:
-		return inTurn(ctx, c.handler, c.inHandler, func(tx *sql.Tx, all *Savepoints) error {
-			return all.run(ctx, tx, c.inHandler, c.lent, query, func() error { return statement(tx) })
-		})
+		return Run(ctx, c.handler, c.inHandler, c.lent, query, func(tx *sql.Tx) error { return statement(tx) })
 	case c.onPool != nil:
 		return statement(c.onPool)
 	}
@@ -179,10 +177,7 @@ func (c *conn) BeginTx(ctx context.Context, asked driver.TxOptions) (driver.Tx, 
 // begin waits until ctx ends. A transaction on the pool is rolled back when lasting does.
 func (c *conn) begin(ctx, lasting context.Context, options *sql.TxOptions) (err error) {
 	if c.handler != nil {
-		err = inTurn(ctx, c.handler, nil, func(tx *sql.Tx, all *Savepoints) (err error) {
-			c.inHandler, err = all.begin(ctx, tx, options)
-			return err
-		})
+		c.inHandler, err = Begin(ctx, c.handler, options)
 	} else {
 		err = c.onPinned(ctx, func() (err error) {
 			c.onPool, err = c.pinned.BeginTx(lasting, options)
@@ -195,21 +190,19 @@ func (c *conn) begin(ctx, lasting context.Context, options *sql.TxOptions) (err 
 	return err
 }
 
-func (c *conn) Commit() error   { return c.end((*sql.Tx).Commit, (*Savepoints).commit) }
-func (c *conn) Rollback() error { return c.end((*sql.Tx).Rollback, (*Savepoints).rollBack) }
+func (c *conn) Commit() error   { return c.end((*sql.Tx).Commit, true) }
+func (c *conn) Rollback() error { return c.end((*sql.Tx).Rollback, false) }
 
-func (c *conn) end(onPool func(*sql.Tx) error, inHandler func(*Savepoints, context.Context, *sql.Tx, *savepoint) error) error {
+func (c *conn) end(onPool func(*sql.Tx) error, commits bool) error {
 	tx, own, lent := c.onPool, c.inHandler, c.lent
 	c.undecided, c.onPool, c.inHandler, c.lent = nil, nil, nil, false
-	switch ctx := context.Background(); {
+	switch {
 	case lent && !c.handler.HasReturned():
-		return refuse(ctx, c.handler, errByCall)
+		return Refuse(context.Background(), c.handler, errByCall)
 	case tx != nil:
 		return onPool(tx)
-	case own != nil && c.handler.HasReturned(): // which has forbidden its COMMIT
-		return errOutlives
 	case own != nil:
-		return use(ctx, c.handler, func(tx *sql.Tx, all *Savepoints) error { return inHandler(all, ctx, tx, own) })
+		return End(c.handler, own, commits)
 	}
 	return nil
 }

@@ -16,10 +16,18 @@ import (
 	"github.com/oncebox/oncebox/store/postgres/internal/sqltext"
 )
 
-// Handler is the transaction of one run of a handler. Its methods are safe for concurrent use.
-type Handler interface {
+// Execer is a transaction as the statements of this package need it.
+type Execer interface {
+	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
+}
+
+// Handler is a [HandlerOn] database/sql.
+type Handler = HandlerOn[*sql.Tx]
+
+// HandlerOn is the transaction of one run of a handler. Its methods are safe for concurrent use.
+type HandlerOn[T Execer] interface {
 	// Use calls statements while nobody else of this handler has the transaction. Once that has returned, Use fails with late.
-	Use(ctx context.Context, late error, statements func(*sql.Tx) error) error
+	Use(ctx context.Context, late error, statements func(T) error) error
 	HasReturned() bool
 	// Savepoints are the same for all handlers of a batch.
 	Savepoints() *Savepoints
@@ -31,9 +39,10 @@ var (
 	errLeftOpen = errors.New("the handler has left a transaction of its own open; commit it or roll it back")
 	errCrossed  = errors.New("the rollback of a repository's transaction would also undo what was written or published beside it; " +
 		"write through that transaction, or after its end")
-	errNested    = errors.New("a savepoint can't be used while another transaction of the handler is open")
-	errByCall    = fmt.Errorf("the handler has called Commit or Rollback on its transaction: %w", store.ErrManagedTx)
-	errForeignTx = errors.New("a statement has the handler's context, but its transaction began without it, and would commit apart; " +
+	errNested = errors.New("a savepoint can't be used while another transaction of the handler is open")
+	errByCall = fmt.Errorf("the handler has called Commit or Rollback on its transaction: %w", store.ErrManagedTx)
+	// ErrForeignTx is for a statement whose transaction is not that of its handler.
+	ErrForeignTx = errors.New("a statement has the handler's context, but its transaction began without it, and would commit apart; " +
 		"pass the context to BeginTx")
 	errByText = fmt.Errorf("a statement that begins or ends a transaction was refused; use BeginTx: %w", store.ErrManagedTx)
 )
@@ -51,7 +60,7 @@ type Savepoints struct {
 	locks   atomic.Bool // see MayHoldLock
 
 	mu      sync.Mutex // guards the rest, and is held during statements
-	stack   []*savepoint
+	stack   []*Savepoint
 	made    int
 	refused error
 	// owner is the goroutine that has begun those of the stack. freed is nil unless another one waits.
@@ -59,7 +68,8 @@ type Savepoints struct {
 	freed chan struct{}
 }
 
-type savepoint struct {
+// Savepoint is a repository's transaction.
+type Savepoint struct {
 	name     string
 	readOnly bool
 	// crossed means that somebody else has written since it began.
@@ -68,11 +78,11 @@ type savepoint struct {
 	committed bool
 }
 
-func use(ctx context.Context, of Handler, statements func(*sql.Tx, *Savepoints) error) error {
+func use[T Execer](ctx context.Context, of HandlerOn[T], statements func(T, *Savepoints) error) error {
 	all := of.Savepoints()
 	all.running.Add(1)
 	defer all.running.Add(-1)
-	return of.Use(ctx, errOutlives, func(tx *sql.Tx) error {
+	return of.Use(ctx, errOutlives, func(tx T) error {
 		all.mu.Lock()
 		defer all.mu.Unlock()
 		defer all.wake()
@@ -80,8 +90,39 @@ func use(ctx context.Context, of Handler, statements func(*sql.Tx, *Savepoints) 
 	})
 }
 
-func refuse(ctx context.Context, of Handler, why error) error {
-	return use(ctx, of, func(_ *sql.Tx, all *Savepoints) error { return all.refuse(why) })
+// Refuse forbids COMMIT, and returns why.
+func Refuse[T Execer](ctx context.Context, of HandlerOn[T], why error) error {
+	return use(ctx, of, func(_ T, all *Savepoints) error { return all.refuse(why) })
+}
+
+// Run runs a statement of the transaction own, or of none. plain means that it is one of the handler's own transaction; see [Lend].
+func Run[T Execer](ctx context.Context, of HandlerOn[T], own *Savepoint, plain bool, query string, statement func(T) error) error {
+	return inTurn(ctx, of, own, func(tx T, all *Savepoints) error {
+		return all.run(ctx, tx, own, plain, query, func() error { return statement(tx) })
+	})
+}
+
+// Begin begins a repository's transaction.
+func Begin[T Execer](ctx context.Context, of HandlerOn[T], options *sql.TxOptions) (own *Savepoint, err error) {
+	err = inTurn(ctx, of, nil, func(tx T, all *Savepoints) (err error) {
+		own, err = all.begin(ctx, tx, options)
+		return err
+	})
+	return own, err
+}
+
+// End commits a repository's transaction, or rolls it back. It must be called once.
+func End[T Execer](of HandlerOn[T], own *Savepoint, commits bool) error {
+	if of.HasReturned() { // which has forbidden its COMMIT
+		return errOutlives
+	}
+	ctx := context.Background()
+	return use(ctx, of, func(tx T, all *Savepoints) error {
+		if commits {
+			return all.commit(ctx, tx, own)
+		}
+		return all.rollBack(ctx, tx, own)
+	})
 }
 
 func (s *Savepoints) refuse(why error) error {
@@ -121,14 +162,14 @@ func (s *Savepoints) Cross() {
 	s.cross(nil)
 }
 
-func (s *Savepoints) cross(by *savepoint) {
+func (s *Savepoints) cross(by *Savepoint) {
 	for _, one := range s.stack {
 		one.crossed = one.crossed || one != by
 	}
 }
 
 // control runs a statement of this package. The end of ctx does not reach it, or the savepoints would be unknown.
-func (s *Savepoints) control(ctx context.Context, tx *sql.Tx, statement string) (rows int64, err error) {
+func (s *Savepoints) control(ctx context.Context, tx Execer, statement string) (rows int64, err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), db.DefaultEndTimeout)
 	defer cancel()
 	result, err := tx.ExecContext(ctx, statement)
@@ -139,13 +180,13 @@ func (s *Savepoints) control(ctx context.Context, tx *sql.Tx, statement string) 
 	return rows, nil
 }
 
-func (s *Savepoints) begin(ctx context.Context, tx *sql.Tx, options *sql.TxOptions) (*savepoint, error) {
+func (s *Savepoints) begin(ctx context.Context, tx Execer, options *sql.TxOptions) (*Savepoint, error) {
 	if options.Isolation > max(s.Level, sql.LevelReadCommitted) {
 		return nil, s.refuse(fmt.Errorf("a repository asks for the isolation level %v, which is stricter than that of the handler's transaction; "+
 			"set the consumer's Isolation", options.Isolation))
 	}
 	s.made++
-	own := &savepoint{name: fmt.Sprint("oncebox_joined_", s.made), readOnly: options.ReadOnly}
+	own := &Savepoint{name: fmt.Sprint("oncebox_joined_", s.made), readOnly: options.ReadOnly}
 	if _, err := s.control(ctx, tx, `SAVEPOINT `+own.name); err != nil {
 		return nil, s.refuseAfter(err)
 	}
@@ -154,7 +195,7 @@ func (s *Savepoints) begin(ctx context.Context, tx *sql.Tx, options *sql.TxOptio
 }
 
 // commit rolls back after a failed statement, as a pool does.
-func (s *Savepoints) commit(ctx context.Context, tx *sql.Tx, own *savepoint) error {
+func (s *Savepoints) commit(ctx context.Context, tx Execer, own *Savepoint) error {
 	own.committed = true
 	err := s.release(ctx, tx)
 	if db.SQLState(err) == db.InFailedTransaction {
@@ -164,7 +205,7 @@ func (s *Savepoints) commit(ctx context.Context, tx *sql.Tx, own *savepoint) err
 }
 
 // release ends the committed savepoints at the top. A lower one would take those above it along.
-func (s *Savepoints) release(ctx context.Context, tx *sql.Tx) error {
+func (s *Savepoints) release(ctx context.Context, tx Execer) error {
 	from := len(s.stack)
 	for from > 0 && s.stack[from-1].committed {
 		from--
@@ -180,7 +221,7 @@ func (s *Savepoints) release(ctx context.Context, tx *sql.Tx) error {
 }
 
 // rollBack begins the savepoints above own again. They have written nothing, or own would be crossed.
-func (s *Savepoints) rollBack(ctx context.Context, tx *sql.Tx, own *savepoint) error {
+func (s *Savepoints) rollBack(ctx context.Context, tx Execer, own *Savepoint) error {
 	if own.readOnly && own.crossed && !own.committed { // it has nothing to undo, unless it has failed
 		return s.commit(ctx, tx, own)
 	}
@@ -198,16 +239,15 @@ func (s *Savepoints) rollBack(ctx context.Context, tx *sql.Tx, own *savepoint) e
 	return s.release(ctx, tx)
 }
 
-// readsOnly stands for the text of a statement that needs no savepoint.
-const readsOnly = "SELECT"
+// ReadsOnly stands for the text of a statement that needs no savepoint.
+const ReadsOnly = "SELECT"
 
-// run runs a statement of the transaction own, or of none. plain means that it is one of the handler's own transaction; see [Lend].
-func (s *Savepoints) run(ctx context.Context, tx *sql.Tx, own *savepoint, plain bool, query string, statement func() error) error {
+func (s *Savepoints) run(ctx context.Context, tx Execer, own *Savepoint, plain bool, query string, statement func() error) error {
 	said := sqltext.ReadGist(query)
 	if said.Leaves && strings.Contains(strings.ToLower(query), "advisory_lock") {
 		s.locks.Store(true)
 	}
-	beside := slices.ContainsFunc(s.stack, func(one *savepoint) bool { return one != own && !one.committed })
+	beside := slices.ContainsFunc(s.stack, func(one *Savepoint) bool { return one != own && !one.committed })
 	saves := said.Controls == "SAVEPOINT" || said.Controls == "RELEASE" || said.Controls == "ROLLBACK" || said.Several && said.Saves
 	switch {
 	case said.Ends != "", said.Controls == "BEGIN", said.Controls == "START":
@@ -223,7 +263,7 @@ func (s *Savepoints) run(ctx context.Context, tx *sql.Tx, own *savepoint, plain 
 			s.cross(own)
 		}
 		return s.runBeside(ctx, tx, own, statement)
-	case own != nil, plain, saves, said.Controls != "", sqltext.FirstWord(query) == readsOnly:
+	case own != nil, plain, saves, said.Controls != "", sqltext.FirstWord(query) == ReadsOnly && !said.Several:
 		return statement()
 	}
 	if _, err := s.control(ctx, tx, beginAlone); err != nil {
@@ -245,7 +285,7 @@ const (
 func isViolation(err error) bool { return strings.HasPrefix(db.SQLState(err), "23") }
 
 // endAlone returns the error of the statement.
-func (s *Savepoints) endAlone(ctx context.Context, tx *sql.Tx, failed error) error {
+func (s *Savepoints) endAlone(ctx context.Context, tx Execer, failed error) error {
 	ending := keepAlone
 	if isViolation(failed) {
 		ending = undoAlone
@@ -258,7 +298,7 @@ func (s *Savepoints) endAlone(ctx context.Context, tx *sql.Tx, failed error) err
 
 // runReadOnly forbids writes for one statement, so that others can still write beside its transaction. The end of a subtransaction allows
 // them again; see CommitSubTransaction in Postgres.
-func (s *Savepoints) runReadOnly(ctx context.Context, tx *sql.Tx, beside bool, statement func() error) error {
+func (s *Savepoints) runReadOnly(ctx context.Context, tx Execer, beside bool, statement func() error) error {
 	if _, err := s.control(ctx, tx, beginAlone+`; SET TRANSACTION READ ONLY`); err != nil {
 		return err
 	}
@@ -270,7 +310,7 @@ func (s *Savepoints) runReadOnly(ctx context.Context, tx *sql.Tx, beside bool, s
 }
 
 // runBeside is run while other transactions are open. It asks the server whether the statement has written, since any SELECT may.
-func (s *Savepoints) runBeside(ctx context.Context, tx *sql.Tx, own *savepoint, statement func() error) error {
+func (s *Savepoints) runBeside(ctx context.Context, tx Execer, own *Savepoint, statement func() error) error {
 	before, err := s.control(ctx, tx, beginAlone+`; `+writers)
 	if err != nil {
 		return s.refuseAfter(err)

@@ -37,7 +37,7 @@ func (c *conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, e
 		return nil, err
 	}
 	s := &stmt{conn: c, query: query, in: c.handler}
-	err := c.run(ctx, readsOnly, func(on session) (err error) {
+	err := c.run(ctx, ReadsOnly, func(on session) (err error) {
 		s.on = on
 		s.own, err = on.PrepareContext(ctx, query)
 		return err

@@ -3,7 +3,6 @@ package joined
 import (
 	"bytes"
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"runtime"
@@ -27,12 +26,12 @@ func Goroutine() string {
 }
 
 // inTurn is [use] for a statement of the transaction own, or of none.
-func inTurn(ctx context.Context, of Handler, own *savepoint, statements func(*sql.Tx, *Savepoints) error) error {
+func inTurn[T Execer](ctx context.Context, of HandlerOn[T], own *Savepoint, statements func(T, *Savepoints) error) error {
 	of.Savepoints().running.Add(1)
 	defer of.Savepoints().running.Add(-1)
 	for {
 		var free chan struct{}
-		err := use(ctx, of, func(tx *sql.Tx, all *Savepoints) error {
+		err := use(ctx, of, func(tx T, all *Savepoints) error {
 			if own != nil || all.isFree() || all.owner == Goroutine() {
 				return statements(tx, all)
 			}
@@ -50,7 +49,7 @@ func inTurn(ctx context.Context, of Handler, own *savepoint, statements func(*sq
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %w", errWaited, ctx.Err())
 		case <-time.After(mostWait):
-			return refuse(ctx, of, errWaited)
+			return Refuse(ctx, of, errWaited)
 		}
 	}
 }
