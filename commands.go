@@ -167,7 +167,7 @@ func (c *core) fitCommands(w *wired) error {
 	if err := lackForSagas(c.db.roles); err != nil {
 		wrong = append(wrong, mistake.Within("HandleCommand", err))
 	}
-	refuse(w.handlers[0].isRaw(), "HandleCommand: takes no *message.Message")
+	refuse(w.handlers[0].isRaw(), "HandleCommand: takes no *message.Message or []byte")
 	refuse(set.Key != nil && !hasCommandKey(set.Key), "Key: a command has the key that its saga gives it")
 	refuse(set.Mode == dedup.Observe, "Mode: Observe can't keep a command from running after its compensation")
 	refuse(set.Version != nil || slices.ContainsFunc(c.typesOf(w.subscriber), (*msgtype.Type).IsVersioned), "Version: a stale command would get no answer")

@@ -32,7 +32,7 @@ import (
 //
 // T is a struct or a pointer to one, with a key and a fingerprint from its tags or from [Describe]. A message that can't
 // be decoded, or has no key, is dead-lettered. An error or a panic is retried, and dead-letters the message after
-// MaxAttempts. If T is *message.Message, the handler gets every message as it came, and [Settings] must have a Key.
+// MaxAttempts. If T is []byte or *message.Message, the handler gets every message as it came, and [Settings] must have a Key.
 func Handle[T, Tx any](s *Service[Tx], name, topic string, handle func(ctx context.Context, tx Tx, message T) error) {
 	s.subscribe(name, topic, nil, handle == nil, handler{of: reflect.TypeFor[T](), run: func(ctx context.Context, value reflect.Value) error {
 		tx, err := s.txFrom(ctx)
@@ -98,6 +98,8 @@ type handler struct {
 	takes intake
 	// command is set in place of run, if it takes commands.
 	command *receiver.Handler
+	// takesBytes means that it gets the payload as it came. It is known once nothing more can be described.
+	takesBytes bool
 }
 
 // intake is what a handler takes. All handlers of a consumer take the same.
@@ -111,7 +113,7 @@ const (
 )
 
 // isRaw reports whether it takes messages as they came.
-func (h handler) isRaw() bool { return h.of == reflect.TypeFor[*message.Message]() }
+func (h handler) isRaw() bool { return h.of == reflect.TypeFor[*message.Message]() || h.takesBytes }
 
 // subscriber is a consumer with its handlers, as the program has added them.
 type subscriber struct {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
@@ -97,7 +98,11 @@ func (r *run) subscribe(ctx context.Context) error {
 		one.messages, err = one.source.Subscribe(ctx, one.of.topic)
 		wrong[i] = mistake.Within(fmt.Sprintf("%s: topic %q", mistake.Consumer(one.of.name), one.of.topic), err)
 	}
-	return errors.Join(wrong...)
+	err := errors.Join(wrong...)
+	if fed, is := r.broker.(feedback.Fed); is && err == nil {
+		fed.Subscribed()
+	}
+	return err
 }
 
 // subscription is what a consumer reads at the broker, as a subscriber. The broker's connection closes it.
@@ -110,6 +115,10 @@ type subscription struct {
 func (s subscription) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
 	set, told := s.of.settings, feedback.SubscriptionOf(ctx)
 	told.Watch, told.InService, told.SameGroup = engine.CoreOf(s.by).WatchLanes, true, set.sameGroup
+	told.Consumer, told.Observes = s.of.name, set.Mode == dedup.Observe
+	if pool := s.in.db.roles.Limited; pool != nil {
+		told.Connections = pool.MaxUnits()
+	}
 	told.Strict = s.of.contract.Rules() == contract.Strict
 	told.Gate, told.Position = s.of.contract.Gate, s.of.contract.Position
 	told.AtGap = func(ctx context.Context) bool { return s.in.contracts.LookAtGap(ctx, s.of.contract) }

@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/destination"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/reach"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/outbox"
@@ -194,6 +195,9 @@ func (r *run) connect(ctx context.Context) error {
 	if err == nil {
 		r.broker = connection
 		_, r.contracts.OnQueues = connection.(destination.Queues)
+		for _, one := range r.wired {
+			_, one.fed = connection.(feedback.Fed)
+		}
 	}
 	return err
 }
@@ -238,6 +242,10 @@ func (r *run) newRelay(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	sink, err := r.broker.Sink(ctx)
+	if errors.Is(err, reach.ErrNoSink) && !r.sends() {
+		r.unpublished = err
+		return nil
+	}
 	if err != nil {
 		return mistake.Within("Broker", err)
 	}
@@ -246,6 +254,12 @@ func (r *run) newRelay(ctx context.Context) error {
 	config.OnEvent = both(r.monitor.ofRelay(), config.OnEvent)
 	r.relay, err = outbox.NewRelay(st, sink, config)
 	return err
+}
+
+// sends reports whether the service has a part that can't work without publishing.
+func (r *run) sends() bool {
+	return len(r.sagas) > 0 || slices.ContainsFunc(r.others, func(one part) bool { return one.front == "webhook" }) ||
+		slices.ContainsFunc(r.wired, func(one *wired) bool { return one.takes() == commands })
 }
 
 func (r *run) newSweeper() (err error) {

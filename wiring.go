@@ -86,6 +86,10 @@ func (c *core) takeApart() (parts rehearsal.Service, err error) {
 func (c *core) wire() (all []*wired, err error) {
 	wrong := append(slices.Clone(c.wrong), c.namesakes())
 	for _, sub := range c.consumers {
+		only := &sub.handlers[0]
+		only.takesBytes = len(sub.handlers) == 1 && only.of == reflect.TypeFor[[]byte]() && !c.types.IsDescribed(only.of)
+	}
+	for _, sub := range c.consumers {
 		one, err := c.wireOne(sub)
 		if i := slices.IndexFunc(all, func(other *wired) bool { return other.settings.Group == one.settings.Group }); i >= 0 {
 			err = errors.Join(err, fmt.Errorf("%s: has the Group of %q, so each would get only some of the messages", mistake.Consumer(sub.name), all[i].name))
@@ -123,6 +127,7 @@ type wired struct {
 	contract   *deployment.Consumer
 	// hasDeferred is known only if a consumer of the service does not defer.
 	hasDeferred bool
+	fed         bool // by the program's own loop, so a redrive reaches it only through the database
 	ownKey      bool // the program has set its Key
 	mayDefer    bool // its store can, and its process runs all the time
 	// receives means that its key is that of a saga's commands. receiver is then set with each protector.
@@ -200,7 +205,7 @@ func (w *wired) wireRaw() error {
 	}
 	if w.settings.Key == nil {
 		w.settings.Key = consumer.NoMessages()
-		return errors.New("its handler takes a *message.Message, which has no tags: Configure its Key")
+		return errors.New("its handler takes a *message.Message or a []byte, which has no tags: Configure its Key")
 	}
 	return nil
 }
@@ -291,7 +296,7 @@ type protector interface {
 
 // defers reports whether the consumer reads deferred messages.
 func (w *wired) defers() bool {
-	return w.mayDefer && (!w.settings.NoDefer || w.hasDeferred) && w.settings.Mode != dedup.Observe
+	return w.mayDefer && (!w.settings.NoDefer || w.hasDeferred || w.fed) && w.settings.Mode != dedup.Observe
 }
 
 // deferring returns the subscriber through which the consumer reads sub.
@@ -367,8 +372,11 @@ func (w *wired) booker() func(feedback.Envelope, []byte) func(context.Context) e
 
 // open returns the index of a message's handler, and the value for it.
 func (w *wired) open(msg *message.Message) (index int, value reflect.Value, err error) {
-	if w.dispatcher == nil {
-		return 0, reflect.ValueOf(msg), nil
+	switch {
+	case w.dispatcher != nil:
+		return w.dispatcher.Open(msg)
+	case w.handlers[0].takesBytes:
+		return 0, reflect.ValueOf([]byte(msg.Payload)), nil
 	}
-	return w.dispatcher.Open(msg)
+	return 0, reflect.ValueOf(msg), nil
 }

@@ -11,7 +11,8 @@
 // They combine a subscriber from package consumer with a sink from package outbox. On all of them, every consumer of a
 // topic gets each of its messages, and the processes that run one consumer share that work.
 //
-// Amazon SQS is in the module consumer/sqs. There a topic is a queue, and has one consumer.
+// A program that reads its broker with a client of its own has package consumer/loop. Amazon SQS is in the module consumer/sqs.
+// There a topic is a queue, and has one consumer.
 package broker
 
 import (

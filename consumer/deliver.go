@@ -1,13 +1,10 @@
 package consumer
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -16,21 +13,22 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
+	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/engine"
-	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/text/mask"
 )
 
 // Delivery is a message as a broker's own client has received it. The functions of [Config], such as Key, see it as a
 // message of Watermill. Nothing in it is changed.
 type Delivery struct {
-	// Topic is where a redrive of its dead letter is published. Required.
+	// Topic is where a redrive of its dead letter is published. Required, except by package loop.
 	Topic string
 	// ID is the key of [MessageUUID]. It must be the same on every delivery. Defaults to the ID that Watermill or a relay has put
 	// into the headers, or to Nats-Msg-Id.
 	ID string
-	// OrderingKey is the key with which a redrive is published, such as that of a Kafka record. Optional.
+	// OrderingKey is the key that it was sent with, such as that of a Kafka record. A redrive is published with it, and package
+	// loop keeps the order of each key. Optional.
 	OrderingKey string
 	// Payload is the message's body.
 	Payload []byte
@@ -70,7 +68,7 @@ func (c *core) deliver(ctx context.Context, d Delivery, handle func(context.Cont
 	}
 	c.shared.CheckSetup()
 	c.loops.note(d.Topic)
-	original := d.message()
+	original := flow.MessageOf(d.ID, d.OrderingKey, d.Payload, d.Metadata)
 	var own error
 	handler := recoverer(func(msg *message.Message) ([]*message.Message, error) { return nil, handle(msg.Context()) })
 	protected := recoverer(wrap(nil, dispatch{}, func(msg *message.Message) ([]*message.Message, error) {
@@ -108,20 +106,6 @@ func (c *core) checkDelivery(d Delivery) error {
 		return errors.New("Topic: missing; a dead letter could not be redriven without it")
 	}
 	return nil
-}
-
-// message shares nothing with the delivery, whose handler may change it.
-func (d Delivery) message() *message.Message {
-	sentWith := d.Metadata[headers.UUID]
-	msg := message.NewMessage(cmp.Or(d.ID, sentWith, d.Metadata[headers.NATSMsgID]), bytes.Clone(d.Payload))
-	if redrive := d.Metadata[headers.Redrive]; redrive != "" && headers.ParseCopy(redrive).ID == headers.Digest(sentWith) {
-		msg.UUID = sentWith // the loop may have made an ID of the copy's place
-	}
-	maps.Copy(msg.Metadata, d.Metadata)
-	if delete(msg.Metadata, headers.UUID); d.OrderingKey != "" {
-		msg.Metadata[headers.SentKey] = d.OrderingKey
-	}
-	return msg
 }
 
 // loops is what a consumer knows of the loops that call Deliver.

@@ -17,6 +17,7 @@ import (
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/msgtype/decoded"
+	"github.com/oncebox/oncebox/store"
 )
 
 // incoming is a Watermill message on its way into the engine. It describes the message, and is its [engine.Reader].
@@ -93,9 +94,19 @@ func (in *incoming) deliver(handle func(context.Context, engine.Input) (engine.R
 			in.reset()
 		}
 	}()
+	var own error
+	if handler := run; in.of.observes() {
+		run = func(ctx context.Context, tx store.Tracking) (answer store.Answer, _ error) {
+			answer, own = handler(ctx, tx)
+			return answer, own
+		}
+	}
 	_, outcome := handle(ctx, inputOf(ctx, &in.Message, run))
 	err := outcome.Err()
 	if err != nil {
+		if in.of.observes() && in.arrival != nil {
+			in.arrival.Failure = cmp.Or(own, err)
+		}
 		in.of.watchForPoisonQueue(ctx, in.msg, err)
 	}
 	through = err == nil && (!in.buried || !in.IsAcked(ctx))

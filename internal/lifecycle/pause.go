@@ -37,7 +37,7 @@ var (
 		"and consumers on a router of your own can't be paused")
 	ErrRetired = errors.New("the consumer is retired, so there is nothing to pause")
 	ErrDeaf    = errors.New("the consumer's processes would not obey: that takes a release with pauses, and Kafka, NATS, RabbitMQ, SQS or " +
-		"Postgres as the broker, not package pubsub; on Lambda, disable the event source mapping instead")
+		"Postgres as the broker, or package loop, not package pubsub; on Lambda, disable the event source mapping instead")
 )
 
 // MayPause returns nil, [ErrNotInService], [ErrRetired] or [ErrDeaf].

@@ -155,6 +155,13 @@ func (all *Registry) Of(t reflect.Type) *Type {
 	return k
 }
 
+// IsDescribed reports whether the program has described t.
+func (all *Registry) IsDescribed(t reflect.Type) bool {
+	found, _ := all.known.Load(Base(t))
+	k, _ := found.(*Type)
+	return k != nil && k.describe != nil
+}
+
 // Base returns the type that t points to, or else t.
 func Base(t reflect.Type) reflect.Type {
 	if t.Kind() == reflect.Pointer {

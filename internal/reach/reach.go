@@ -18,6 +18,9 @@ import (
 // ErrNoPool is the error of a broker that needs the pool of a service that has none.
 var ErrNoPool = errors.New("Pool: missing, and the service's database has no pool of pgx to lend")
 
+// ErrNoSink is the error of a broker that only delivers.
+var ErrNoSink = errors.New("the loop's Broker has no Sink; give it one, or set NoRelay if another process publishes the outbox")
+
 // ErrNoTopic ends the error of a broker that lacks a topic.
 var ErrNoTopic = errors.New("set the broker's Create")
 

@@ -3,10 +3,15 @@
 package flow
 
 import (
+	"bytes"
+	"cmp"
+	"maps"
+
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/msgtype/decoded"
 )
 
@@ -15,6 +20,8 @@ type Note struct {
 	engine.Arrival
 	// Decoded keeps the value of a typed message until its handler takes it.
 	Decoded decoded.Slot
+	// Failure is set before a nack in observe mode: the handler's own error, or else why it has not run or committed.
+	Failure error
 }
 
 // Key is the context key of a value that embeds a message's [Note].
@@ -26,6 +33,20 @@ func (n *Note) note() *Note { return n }
 func NoteOf(msg *message.Message) *Note {
 	holder, _ := msg.Context().Value(Key{}).(interface{ note() *Note })
 	return holder.note()
+}
+
+// MessageOf returns the message of a consumer.Delivery with these fields, and shares nothing with them.
+func MessageOf(id, orderingKey string, payload []byte, metadata map[string]string) *message.Message {
+	sentWith := metadata[headers.UUID]
+	msg := message.NewMessage(cmp.Or(id, sentWith, metadata[headers.NATSMsgID]), bytes.Clone(payload))
+	if redrive := metadata[headers.Redrive]; redrive != "" && headers.ParseCopy(redrive).ID == headers.Digest(sentWith) {
+		msg.UUID = sentWith // the loop may have made an ID of the copy's place
+	}
+	maps.Copy(msg.Metadata, metadata)
+	if delete(msg.Metadata, headers.UUID); orderingKey != "" {
+		msg.Metadata[headers.SentKey] = orderingKey
+	}
+	return msg
 }
 
 // LastStartError is how the module of SQS names it. A release of that module must compile with every later library.

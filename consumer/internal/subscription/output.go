@@ -62,18 +62,26 @@ func (o *Output) roomFor(batch int) int {
 // takesSingly reports whether the handler is known to take no batches for now.
 func (o *Output) takesSingly(batch int) bool { return batch <= 1 || o.room.Load() == 1 }
 
+// Send hands a message to its handler, and does not wait for the outcome. It reports false if the subscription stops.
+func (o *Output) Send(stopping context.Context, msg *message.Message) bool {
+	if stopping.Err() != nil {
+		return false
+	}
+	select {
+	case o.messages <- msg:
+		return true
+	case <-stopping.Done():
+		return false
+	}
+}
+
 // deliver delivers a message and waits for its ack or nack. away is the redelivery delay after a nack: the
 // one that the consumer requests, or else nackDelay. members are the notes of the messages that it stands for, if it is a batch.
 func (o *Output) deliver(stopping, patience context.Context, log *Log, msg *message.Message, nackDelay time.Duration, members ...*flow.Note) (became Outcome, away time.Duration) {
 	asked := consumer.WithNackDelay(msg)
 	note := flow.NoteOf(msg)
 	note.NackDelay = nackDelay
-	if stopping.Err() != nil {
-		return Unseen, 0
-	}
-	select {
-	case o.messages <- msg:
-	case <-stopping.Done():
+	if !o.Send(stopping, msg) {
 		return Unseen, 0
 	}
 	look := time.NewTicker(lookEvery)

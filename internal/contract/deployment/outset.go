@@ -132,7 +132,8 @@ func (r *Deployment) settleOutsets(ctx context.Context, connection any) (all con
 	return all, now, errors.Join(wrong...)
 }
 
-var errNoLog = errors.New("this broker keeps no log of what was read, as Kafka, NATS and Postgres do: a new queue gets only new messages")
+var errNoLog = errors.New("this broker keeps no log of what was read, as Kafka, NATS and Postgres do: a new queue gets only new messages, " +
+	"and the client of a program's own loop decides where that begins")
 
 // decideOutset stores the outset of a consumer, if it is new and asks for one.
 func (r *Deployment) decideOutset(ctx context.Context, all contracts, d *Consumer, connection any, now time.Time) (err error) {

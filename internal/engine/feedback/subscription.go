@@ -16,6 +16,11 @@ type Subscription struct {
 	Watch Watch
 	// InService means that a service subscribes, which has already asked the broker how long the topic keeps messages.
 	InService bool
+	// Consumer is the name of a service's consumer, and Observes means that it is in observe mode. Connections is the limit of the
+	// service's pool, or 0.
+	Consumer    string
+	Observes    bool
+	Connections int
 	// SameGroup means that the services of all other databases subscribe with this group too.
 	SameGroup bool
 	// Strict means that the consumer must not read without the order on which it relies.
@@ -27,6 +32,13 @@ type Subscription struct {
 	// AtGap is called before the group passes messages that the broker has deleted, since nothing shows them afterwards. It reports whether
 	// it has recorded and logged the loss. It is nil outside a service.
 	AtGap func(context.Context) bool
+}
+
+// Fed is the role of a broker's connection whose messages come from the program's own loop. What a service publishes does not
+// come back through it.
+type Fed interface {
+	// Subscribed is called once all consumers of the service have.
+	Subscribed()
 }
 
 // Watch calls read with the index of each message, in any order. unread has an entry for each message: nil, or why it was

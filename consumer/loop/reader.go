@@ -1,0 +1,175 @@
+package loop
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/internal/flow"
+	"github.com/oncebox/oncebox/consumer/internal/subscription"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
+)
+
+const (
+	// mostConcurrent is the highest default of Concurrency.
+	mostConcurrent = 16
+	// leastWindow bounds the messages whose callers have given up. Other calls hold their messages in any case.
+	leastWindow = 10_000
+	// leastDoubt covers what was running beside a message that has killed the last process, on many partitions.
+	leastDoubt = 256
+)
+
+// call is one call of Deliver.
+type call struct {
+	ctx     context.Context  //nolint:containedctx // the reader's goroutine makes the message of an observer from it
+	message *message.Message // each delivery gets a copy
+	sent    time.Time
+	// done gets nil when the message is acked. An observer's gets the handler's result.
+	done chan error
+}
+
+// reader takes the calls for one consumer.
+//
+// Invariant: a call that was taken stays in its lane, also if its caller gives up. Otherwise a later one of its key would pass it.
+type reader struct {
+	// calls has no buffer, and Go serves waiting senders in the order in which they came.
+	calls chan *call
+	// life ends with the error for all calls that are left.
+	life context.Context //nolint:containedctx // only its cause is used
+	end  context.CancelCauseFunc
+
+	// These are set before the first call is taken.
+	opened, observes bool
+	began            time.Time
+	doubt            atomic.Int32
+}
+
+// deliver returns what the handler of an observer has returned, or else why the message must not be acked.
+func (r *reader) deliver(one *call) (own, err error) {
+	if err := one.ctx.Err(); err != nil {
+		return nil, err
+	}
+	select {
+	case r.calls <- one:
+	case <-r.life.Done():
+		return nil, context.Cause(r.life)
+	case <-one.ctx.Done():
+		return nil, one.ctx.Err()
+	}
+	givenUp := one.ctx.Done()
+	if r.observes { // no claim would keep the redelivery from running, and the handler sees the end of ctx itself
+		givenUp = nil
+	}
+	select {
+	case own = <-one.done:
+		return own, nil
+	case <-givenUp:
+		err = one.ctx.Err()
+	case <-r.life.Done():
+		err = errStopped
+	}
+	if len(one.done) > 0 {
+		return <-one.done, nil
+	}
+	return nil, err
+}
+
+func (r *reader) open(to broker.Subscription, told feedback.Subscription, output *subscription.Output, log *subscription.Log) subscription.Run {
+	if r.opened, r.observes, r.began = true, told.Observes, time.Now(); r.observes {
+		return func(ctx, stopping, patience context.Context) { r.observe(ctx, stopping, patience, output) }
+	}
+	concurrency := cmp.Or(to.Concurrency, min(max(cmp.Or(told.Connections, math.MaxInt)/2, 1), mostConcurrent))
+	lanes := &subscription.Lanes[*call]{
+		Output: output, Log: log, Message: r.message, NackDelay: consumer.DefaultNackDelay,
+		Concurrency: concurrency, Batch: cmp.Or(to.Batch, 1), Window: subscription.DefaultWindow(leastWindow, concurrency, to.Batch),
+	}
+	r.doubt.Store(int32(min(subscription.DefaultWindow(leastDoubt, concurrency, to.Batch), math.MaxInt32)))
+	return func(ctx, stopping, patience context.Context) {
+		source := lanes.Open(ctx, stopping, patience, subscription.Hooks[*call]{Acked: func(one *call) { one.done <- nil }})
+		defer source.Close()
+		for room := source.Room(); room > 0; room = source.Room() {
+			entries := r.take(stopping, room)
+			source.SetKeys(entries, to.OrderingKey, func(one *call) (*message.Message, bool) {
+				return one.message.Copy(), r.isOld(one) && r.doubt.Load() > 0
+			})
+			source.Put(entries...)
+		}
+	}
+}
+
+// take waits for a call, and returns it with those that are waiting behind it.
+func (r *reader) take(stopping context.Context, most int) (all []subscription.Entry[*call]) {
+	var one *call
+	select {
+	case one = <-r.calls:
+	case <-stopping.Done():
+	}
+	for one != nil {
+		if all = append(all, subscription.Entry[*call]{One: one, Stamp: one.sent}); len(all) == most {
+			break
+		}
+		select {
+		case one = <-r.calls:
+		default:
+			one = nil
+		}
+	}
+	return all
+}
+
+// isOld reports whether a message may have been running when the last process died. No client of Kafka says so. A message that was sent
+// since this process began can't have been, so it does not use up the doubt that a late redelivery needs.
+func (r *reader) isOld(one *call) bool {
+	return one.sent.Before(r.began) || one.sent.After(time.Now().Add(time.Minute)) // the latter is in another unit
+}
+
+func (r *reader) message(ctx context.Context, one *call, _ int) *message.Message {
+	msg := one.message.Copy()
+	msg.SetContext(ctx)
+	if consumer.WithStamp(msg, one.sent, ""); r.isOld(one) {
+		flow.NoteOf(msg).Doubt = &r.doubt
+	}
+	return msg
+}
+
+// observe passes each message on at once, and only once.
+func (r *reader) observe(ctx, stopping, patience context.Context, output *subscription.Output) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	values := context.WithoutCancel(ctx)
+	for stopping.Err() == nil {
+		for _, entry := range r.take(stopping, 1) {
+			one := entry.One
+			msg := r.message(callersContext{one.ctx, values}, one, 0)
+			consumer.WithNackDelay(msg) // what follows a failure is up to the loop
+			note := flow.NoteOf(msg)
+			if !output.Send(stopping, msg) {
+				return
+			}
+			running.Go(func() {
+				select {
+				case <-msg.Acked():
+					one.done <- nil
+				case <-msg.Nacked():
+					one.done <- cmp.Or(note.Failure, errStopped)
+				case <-patience.Done():
+				}
+			})
+		}
+	}
+}
+
+// callersContext lasts as long as the context of Deliver, and has the values of the subscription.
+type callersContext struct {
+	context.Context                 //nolint:containedctx // it is one
+	values          context.Context //nolint:containedctx // as above
+}
+
+func (c callersContext) Value(key any) any { return c.values.Value(key) }
