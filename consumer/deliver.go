@@ -87,10 +87,10 @@ func (c *core) deliver(ctx context.Context, d Delivery, handle func(context.Cont
 		if msg.Nack(); own != nil && c.observes() {
 			return own
 		}
+		if c.observes() { // it never runs a handler again
+			return err
+		}
 		if !engine.IsBlameless(err) {
-			if c.observes() { // it counts no attempts
-				return err
-			}
 			c.shared.LogFault(ctx, slog.LevelWarn, "message has failed, and is retried", "topic", d.Topic, "cause", mask.Pattern(err.Error()))
 		}
 		deadline.Sleep(ctx, min(delay.Or(DefaultNackDelay), MaxNackHold))

@@ -141,9 +141,11 @@ func TestObserve_BlocksNothingAndTellsWhatItWouldHave(t *testing.T) {
 
 	enforcing, err := consumer.New(b.memory, consumer.Config{Name: "billing", Key: consumer.Metadata("order_id")})
 	require.NoError(t, err)
-	_, err = enforcing.Middleware(bill)(order("1"))
-	require.NoError(t, err)
-	b.effects("1")
+	for _, id := range []string{"1", "2"} {
+		_, err = enforcing.Middleware(bill)(order(id))
+		require.NoError(t, err)
+	}
+	b.effects("2") // which has failed
 }
 
 type orderPlaced struct{ ID string }

@@ -48,6 +48,9 @@ func (s *Shared) shared(now time.Time) context.Context {
 	return s.current
 }
 
+// EndingWith returns a context that ends with the first, and has the values of the second.
+func EndingWith(ends, values context.Context) context.Context { return bounded{ends, values} }
+
 // bounded ends with one context and has the values of another.
 type bounded struct {
 	context.Context

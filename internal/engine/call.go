@@ -44,7 +44,7 @@ func (l *Leased) Lookup(ctx context.Context, key dedup.Key) (Result, error) {
 func (l *Leased) Perform(ctx context.Context, in Input) (store.Answer, dedup.Class, error) {
 	e := l.newLeasedDelivery(in)
 	e.relied = true
-	err := l.deliver(ctx, e.delivery, func(ctx context.Context, _ error) Outcome { return l.handle(ctx, e) }).Err()
+	err := l.deliver(ctx, e.delivery, func(ctx context.Context, invalid error) Outcome { return l.handle(ctx, e, invalid) }).Err()
 	switch {
 	case e.invalid:
 		return store.Answer{}, dedup.ClassInvalidKey, err

@@ -117,6 +117,7 @@ type Core struct {
 	voice     voice
 	reports   *reports
 	observers observers
+	observer  observer
 	started   sync.Once // see CheckSetup
 
 	beginDeadline, handlerDeadline *deadline.Shared
@@ -143,6 +144,9 @@ func newCore(st store.Inbox, config Config) *Core {
 type Service struct {
 	// Runs means that the consumer is on one handler of the service's own router.
 	Runs bool
+	// Loop means that its messages come from the program's own loop. In observe mode its repositories then stay on the pool, although
+	// each handler is given its transaction.
+	Loop bool
 	// Book is nil unless a leased handler also writes in a transaction. It returns that write for what a reconciler has found and not
 	// booked, or nil if the consumer's rules leave it to the reconciler.
 	Book func(message feedback.Envelope, result []byte) func(context.Context) error

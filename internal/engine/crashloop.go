@@ -307,7 +307,7 @@ func (c *Core) identifyWatched(ctx context.Context, d *delivery) error {
 func (c *Core) identifyCountingPanics(ctx context.Context, d *delivery) (err error) {
 	defer func() {
 		if fault := recover(); fault != nil {
-			if c.keyPanics.Add(d.message.ID, 1) < c.config.MaxAttempts && !d.message.IsAcked(ctx) {
+			if !c.identity.Shadow && c.keyPanics.Add(d.message.ID, 1) < c.config.MaxAttempts && !d.message.IsAcked(ctx) {
 				panic(fault)
 			}
 			c.keyPanics.Forget(d.message.ID)

@@ -95,6 +95,9 @@ func (d *delivery) isCall() bool { return d.message == nil }
 
 // blankClaim returns what all claims of the consumer have in common.
 func (c *Core) blankClaim() store.Claim {
+	if c.identity.Shadow { // it neither waits, nor ends a slow handler's transaction
+		return store.Claim{Consumer: c.identity, Isolation: c.config.Isolation}
+	}
 	return store.Claim{
 		Consumer: c.identity, Wait: c.config.Wait, Isolation: c.config.Isolation,
 		// The handler's own deadline comes first; this frees the key if it ignores that.

@@ -46,6 +46,7 @@
 //	command.go    a saga's command that is refused, and what must wait for another message
 //	isolation.go  the isolation level of a handler
 //	observe.go    verdicts that are reported, and not enforced
+//	observed.go   what Enforce makes of the messages that an observer has had
 //	retry.go      delays, and the breaker for an outage of the store
 //	roles.go      what a store can do
 //	core.go       the configuration, and how other packages reach the engine of a consumer

@@ -109,7 +109,7 @@ var spanOf = [parts]string{claiming: "claim", running: "handle", committing: "co
 // enter starts a phase and returns a context with its span.
 func (c *Core) enter(ctx context.Context, d *delivery, next part) context.Context {
 	d.part, d.since = next, time.Now()
-	if next == running && d.origin != nil {
+	if next == running && d.origin != nil && !c.identity.Shadow { // no claim would stop a second run
 		d.origin.Runs(d.since, c.config.HandlerTimeout)
 	}
 	if next == running && d.isCall() {

@@ -95,6 +95,7 @@ func (c *Core) logEnd(ctx context.Context, d *delivery, text string, event Event
 // noteStore logs the start and the end of a store outage, given the result of a store call.
 func (c *Core) noteStore(ctx context.Context, err error) {
 	switch {
+	case c.identity.Shadow: // see tellUnclaimed
 	case err == nil:
 		if took, ends := c.voice.store.Worked(); ends {
 			c.config.Logger.InfoContext(ctx, "store can be used again", "consumer", c.config.Name, "after", took)
@@ -186,7 +187,7 @@ func (c *Core) lookForTables() {
 	ctx, cancel := context.WithTimeout(context.Background(), lookTimeout)
 	defer cancel()
 	switch err := c.checkStore(ctx); {
-	case err == nil, errors.Is(err, store.ErrUnavailable):
+	case err == nil, errors.Is(err, store.ErrUnavailable), c.identity.Shadow && errors.Is(err, store.ErrNoTables):
 		return
 	case !errors.Is(err, store.ErrNoTables):
 		c.config.Logger.ErrorContext(ctx, "store is not set up for all that is to come; when it is, no restart is needed",

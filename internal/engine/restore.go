@@ -66,7 +66,13 @@ func (c *Core) withOrigin(ctx context.Context, d *delivery) context.Context {
 }
 
 // readRestores lets withOrigin know the last restore. If that fails, the delivery's messages have no origin, and the relay dates them.
-func (c *Core) readRestores(ctx context.Context) { _, _ = c.restores.Held(ctx, c.roles) }
+func (c *Core) readRestores(ctx context.Context) {
+	if c.identity.Shadow {
+		_ = c.briefly(ctx, func(ctx context.Context) error { _, err := c.restores.Held(ctx, c.roles); return err })
+		return
+	}
+	_, _ = c.restores.Held(ctx, c.roles)
+}
 
 // awaitsReplay reports whether a retry is from the backup, and may depend on what is still to be replayed. Later ones are part of the replay.
 func (c *Core) awaitsReplay(due store.Due) bool {

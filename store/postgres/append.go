@@ -245,11 +245,18 @@ func (s *SQLStore) Append(ctx context.Context, messages ...store.Message) error 
 	if tx.outgoing.closed {
 		return store.ErrTxClosed
 	}
+	added := rebuild.Assign(ctx, &tx.outgoing.ids, messages)
+	if tx.outgoing.sent = tx.outgoing.sent || len(added) > 0; tx.observed.waits() {
+		if len(added) > 0 {
+			tx.observed.watch.Published()
+			detachMessages(added)
+			tx.postponed = append(tx.postponed, func(ctx context.Context) error { return s.appendNow(ctx, tx.Tx, added) })
+		}
+		return nil
+	}
 	if err := tx.stillOpen(ctx); err != nil {
 		return err
 	}
-	added := rebuild.Assign(ctx, &tx.outgoing.ids, messages)
-	tx.outgoing.sent = tx.outgoing.sent || len(added) > 0
 	return tx.mustHaveRun(tx.roles.asStore(ctx, tx, func() error { return s.appendNow(ctx, tx.Tx, added) }))
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/observing"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/flow"
@@ -19,6 +20,13 @@ import (
 
 // Begin opens a unit of work and takes the claim in it, in one round trip; see [store.Inbox].
 func (s *Store) Begin(ctx context.Context, claim store.Claim) (store.Unit, *store.Held, error) {
+	if run := observing.Of(ctx); run != nil {
+		return s.beginObserved(run, claim), nil, nil
+	}
+	return s.beginNow(ctx, claim)
+}
+
+func (s *Store) beginNow(ctx context.Context, claim store.Claim) (store.Unit, *store.Held, error) {
 	consumer, err := s.claimant(ctx, claim)
 	if err = cmp.Or(err, s.refuseRepeat(claim.ID)); err != nil {
 		return nil, nil, err
@@ -42,6 +50,9 @@ func (s *Store) begin(ctx context.Context, claim store.Claim, consumer *db.Regis
 		return nil, nil, false, db.Unavailable("acquire connection", err)
 	}
 	u := &unit{conn: conn, end: s.end, store: s, strayWrites: strayWrites{use: &consumer.Use}, patience: claim.IdleTimeout, level: claim.Isolation}
+	if claim.Consumer.Shadow { // a handler gets an observedUnit
+		u.unwatch()
+	}
 	taken, err := s.claim(ctx, u, claim, consumer.ID, inOneStep)
 	switch u.met(err); {
 	case err != nil && db.SQLState(err) == db.LockNotAvailable && claim.Wait > 0 && !claim.Consumer.Shadow:

@@ -56,11 +56,11 @@ func (t *handlerTx) noteGoroutine() {
 	}
 }
 
-// warnIfStray is told of each statement that the handle sends to the pool. observed means that it has a handler's context.
-func (s *handles) warnIfStray(ctx context.Context, query string, observed bool) {
+// warnIfStray is told of each statement that the handle sends to the pool.
+func (s *handles) warnIfStray(ctx context.Context, query string) {
 	_, noLease := provider.Reference(ctx)
 	leased := !errors.Is(noLease, provider.ErrNoIntent)
-	if !leased && (s.handling.count.Load() == 0 || observed) {
+	if !leased && s.handling.count.Load() == 0 {
 		return
 	}
 	write := sqltext.FirstWrite(query)

@@ -132,7 +132,7 @@ func (u *unit) unguard(ctx context.Context) error {
 // guard declares the guard before a handler can send a statement or be in a savepoint. If that fails, it forbids
 // COMMIT. Its caller holds the mutex.
 func (t *handlerTx) guard(ctx context.Context) {
-	if t.unit == nil || t.guarded.Load() || t.outgoing.closed {
+	if t.unit == nil || t.Tx == nil || t.guarded.Load() || t.outgoing.closed {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), db.DefaultEndTimeout)
@@ -146,6 +146,10 @@ func (t *handlerTx) guard(ctx context.Context) {
 // stillOpen keeps the store from writing outside of a transaction that its handler has ended. It needs a round trip
 // unless the driver shows the state of the connection. Its caller holds the mutex.
 func (t *handlerTx) stillOpen(ctx context.Context) error {
+	if err := t.begin(); err != nil {
+		t.dropped = cmp.Or(t.dropped, notRun(err))
+		return err
+	}
 	t.savepoints.Cross()
 	if t.guarded.Load() && !t.ended {
 		known := false

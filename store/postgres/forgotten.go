@@ -43,7 +43,7 @@ func (s *SQLStore) Distrusted(ctx context.Context, consumer store.Consumer) (tim
 
 func (s *Store) cutoffs(ctx context.Context, consumer store.Consumer) (until cutoffs, err error) {
 	tx, ok := ctx.Value(txKey{}).(*managedTx)
-	if !ok {
+	if !ok || tx.root().observed.waits() {
 		err = s.db.Query(ctx, func(on db.Session) error {
 			until, err = s.forgotten(ctx, on, consumer)
 			return err
@@ -59,7 +59,7 @@ func (s *Store) cutoffs(ctx context.Context, consumer store.Consumer) (until cut
 }
 
 func (s *SQLStore) cutoffs(ctx context.Context, consumer store.Consumer) (cutoffs, error) {
-	if tx, ok := ctx.Value(sqlTxKey{}).(*handlerTx); ok {
+	if tx, ok := ctx.Value(sqlTxKey{}).(*handlerTx); ok && !tx.observed.waits() {
 		return s.forgotten(ctx, db.SQLSession{On: tx.Tx}, consumer)
 	}
 	return s.forgotten(ctx, db.SQLSession{On: s.pool}, consumer)

@@ -24,8 +24,8 @@ import (
 //   - Each result is read whole into memory. Goroutines take turns, and wait for the end of each other's transactions.
 //   - The transaction of [SQLTxFrom] is one of such a handle too. So it takes no statement that was prepared elsewhere.
 //
-// In observe mode all statements run on the pool, unless the handler has asked for its transaction. So do those of a leased handler,
-// except with the context of its settlement. The first such write is logged.
+// In observe mode all statements run on the pool until the handler takes or uses its transaction, and what would be refused is logged.
+// Those of a leased handler run on the pool too, except with the context of its settlement. The first such write is logged.
 //
 // These fail with an error that names the cause, and so does the attempt:
 //
@@ -45,13 +45,7 @@ func (s *SQLStore) Joined() *sql.DB {
 			_ = own.Close() // it has no connection
 		}
 	}
-	return joined.Open(s.pool, func(ctx context.Context) joined.Handler {
-		found := s.joiningOf(ctx)
-		if in, is := found.(joining); is && in.tx.unit != nil && in.tx.unit.observes && in.tx.borrowed.Load() == nil {
-			return nil
-		}
-		return found
-	}, func(ctx context.Context, query string) { s.warnIfStray(ctx, query, s.joiningOf(ctx) != nil) })
+	return joined.Open(s.pool, s.joiningOf, s.warnIfStray)
 }
 
 // joins reports whether the program has called Joined.
@@ -70,7 +64,7 @@ var errEndedUnseen = errors.New("the handler has returned nil after its context 
 // checkContext is for a handler that has returned nil. database/sql refuses a statement whose context has ended before any driver sees it.
 // The error waits for COMMIT, where a lost transaction has the better one.
 func (t *handlerTx) checkContext() {
-	if t.unit.store.joins() && !t.unit.observes && bell.Closed(t.ends) {
+	if t.unit.store.joins() && t.observed == nil && bell.Closed(t.ends) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.dropped = cmp.Or(t.dropped, errEndedUnseen)
@@ -86,6 +80,10 @@ type joining struct {
 func (j joining) HasReturned() bool              { return j.tx.isClosed() }
 func (j joining) Savepoints() *joined.Savepoints { return j.tx.savepoints }
 
+func (j joining) Observed() (*joined.Watch, bool) {
+	return j.tx.observed.route(j.tx.borrowed.Load() != nil)
+}
+
 func (j joining) Use(ctx context.Context, late error, statements func(*sql.Tx) error) error {
 	t := j.tx
 	t.mu.Lock()
@@ -93,6 +91,9 @@ func (j joining) Use(ctx context.Context, late error, statements func(*sql.Tx) e
 	if t.outgoing.closed {
 		j.of.reportLate(ctx, t.outgoing.ids.Claim)
 		return late
+	}
+	if err := t.begin(); err != nil {
+		return err
 	}
 	if t.unit != nil {
 		t.unit.signs.asked.Store(true)

@@ -39,6 +39,9 @@ type JoinedPool struct {
 	own    *joined.Savepoint
 	outer  *JoinedPool // of a nested one
 	ended  bool
+	// In observe mode, watch follows a transaction on the pool as watched.
+	watch   *joined.Watch
+	watched *joined.Watched
 }
 
 func (p *JoinedPool) hasEnded() bool { return p != nil && (p.ended || p.outer.hasEnded()) }
@@ -51,18 +54,22 @@ type pgxQuerier interface {
 	CopyFrom(ctx context.Context, table pgx.Identifier, columns []string, from pgx.CopyFromSource) (int64, error)
 }
 
-// handlerOf returns the transaction of the handler of ctx, or nil.
-func (p *JoinedPool) handlerOf(ctx context.Context) *managedTx {
+// handlerOf returns the transaction of the handler of ctx, or nil. In observe mode it may return what watches the pool instead.
+func (p *JoinedPool) handlerOf(ctx context.Context) (*managedTx, *joined.Watch) {
 	tx, is := ctx.Value(txKey{}).(*managedTx)
 	if !is || tx.root().store != nil && tx.root().store.pool != p.store.pool { // that may be another database
-		return nil
+		return nil, p.watch
 	}
-	return tx.root()
+	if watch, joins := (pgxHandler{tx: tx.root()}).Observed(); watch != nil && p.own == nil && (!joins || p.onPool != nil) {
+		return nil, watch
+	}
+	return tx.root(), nil
 }
 
 // run gives a statement where it goes. held is nil on the pool, and otherwise the same as on.
 func (p *JoinedPool) run(ctx context.Context, query string, statement func(on pgxQuerier, held *managedTx) error) error {
-	found, in := p.handlerOf(ctx), p.in
+	found, watch := p.handlerOf(ctx)
+	in := p.in
 	switch isTx := p.onPool != nil || p.own != nil; {
 	case p.hasEnded():
 		return pgx.ErrTxClosed
@@ -75,10 +82,18 @@ func (p *JoinedPool) run(ctx context.Context, query string, statement func(on pg
 	if in.tx != nil {
 		return joined.Run(ctx, in, p.own, false, query, func(tx heldTx) error { return statement(tx, tx.managedTx) })
 	}
-	if p.store.warnIfStray(ctx, query, false); p.onPool != nil {
-		return statement(p.onPool, nil)
+	var on pgxQuerier = p.store.pool
+	if p.onPool != nil {
+		on = p.onPool
 	}
-	return statement(p.store.pool, nil)
+	if watch == nil {
+		p.store.warnIfStray(ctx, query)
+	} else if p.onPool != nil && watch != p.watch {
+		watch.Tell(joined.ErrForeignTx)
+	}
+	err := statement(on, nil)
+	watch.Ran(p.watched, query, err)
+	return err
 }
 
 // Exec runs a statement.
@@ -106,7 +121,21 @@ func (p *JoinedPool) Query(ctx context.Context, sql string, args ...any) (rows p
 	case err != nil:
 		return failedRows{err}, err
 	}
+	if _, watch := p.handlerOf(ctx); watch != nil {
+		return watchedRows{rows, func(err error) { watch.Failed(p.watched, sql, err) }}, nil
+	}
 	return rows, nil
+}
+
+// watchedRows tell observe mode of an error that comes with them.
+type watchedRows struct {
+	pgx.Rows
+	tell func(error)
+}
+
+func (r watchedRows) Err() error {
+	r.tell(r.Rows.Err())
+	return r.Rows.Err()
 }
 
 // QueryRow runs a statement that returns one row. Its error, or [pgx.ErrNoRows], is returned by Scan.
@@ -158,7 +187,7 @@ func (p *JoinedPool) CopyFrom(ctx context.Context, table pgx.Identifier, columns
 
 // Ping checks a connection of the pool. In a handler, whose claim has just been taken, it sends nothing.
 func (p *JoinedPool) Ping(ctx context.Context) error {
-	if p.handlerOf(ctx) != nil {
+	if found, _ := p.handlerOf(ctx); found != nil {
 		return nil
 	}
 	return p.store.pool.Ping(ctx)
@@ -177,10 +206,13 @@ var (
 // BeginTx begins a transaction, which in a handler is a savepoint. There BeginQuery, CommitQuery and a stricter level than the
 // consumer's are refused, and fail the attempt.
 func (p *JoinedPool) BeginTx(ctx context.Context, options pgx.TxOptions) (_ pgx.Tx, err error) {
-	tx := &joinedTx{JoinedPool: JoinedPool{store: p.store, in: pgxHandler{p.handlerOf(ctx), p.store}}}
+	found, watch := p.handlerOf(ctx)
+	tx := &joinedTx{JoinedPool: JoinedPool{store: p.store, in: pgxHandler{found, p.store}, watch: watch}}
 	switch {
 	case tx.in.tx == nil:
-		tx.onPool, err = p.store.pool.BeginTx(ctx, options)
+		if tx.onPool, err = p.store.pool.BeginTx(ctx, options); err == nil {
+			tx.watched = watch.Begin(strictLevels[options.IsoLevel], options.AccessMode == pgx.ReadOnly)
+		}
 	case options.BeginQuery != "" || options.CommitQuery != "":
 		err = joined.Refuse(ctx, tx.in, errOwnQuery)
 	default:
@@ -221,8 +253,10 @@ func (t *joinedTx) end(ctx context.Context, commits bool) (err error) {
 	case t.depth > 0:
 		_, err = t.Exec(ctx, `ROLLBACK TO `+t.savepoint()+`; RELEASE `+t.savepoint())
 	case t.own == nil && commits:
+		t.watch.End(t.watched, true)
 		err = t.onPool.Commit(ctx)
 	case t.own == nil:
+		t.watch.End(t.watched, false)
 		err = t.onPool.Rollback(ctx)
 	default:
 		if err = joined.End(t.in, t.own, commits); commits && db.SQLState(err) == db.InFailedTransaction {
@@ -263,6 +297,8 @@ type pgxHandler struct {
 
 func (h pgxHandler) HasReturned() bool              { return h.tx.isClosed() }
 func (h pgxHandler) Savepoints() *joined.Savepoints { return &h.tx.savepoints }
+
+func (h pgxHandler) Observed() (*joined.Watch, bool) { return h.tx.observed.route(false) }
 
 func (h pgxHandler) Use(ctx context.Context, late error, statements func(heldTx) error) error {
 	t := h.tx

@@ -30,14 +30,19 @@ type outgoing struct {
 // append adds messages that have already been validated.
 func (t *managedTx) append(ctx context.Context, l *ledger, messages []store.Message) error {
 	root := t.root()
-	return t.must(func() error {
+	must := t.must
+	if root.observed.waits() {
+		root.observed.watch.Published()
+		must = root.mustUnopened
+	}
+	return must(func() error {
 		added := rebuild.Assign(ctx, &root.outgoing.ids, messages)
 		if err := l.encrypt(added); err != nil {
 			return err
 		}
 		if !root.outgoing.direct {
-			for i := 0; i < len(added) && !l.db.Encrypts(); i++ { // the handler may reuse their memory
-				added[i].Payload, added[i].Headers = bytes.Clone(added[i].Payload), maps.Clone(added[i].Headers)
+			if !l.db.Encrypts() {
+				detachMessages(added)
 			}
 			root.outgoing.waiting = append(root.outgoing.waiting, added...)
 			root.outgoing.ledger, root.buffered = l, true
@@ -55,6 +60,25 @@ func (t *managedTx) append(ctx context.Context, l *ledger, messages []store.Mess
 		}
 		return l.explain(root.asStore(ctx, func() error { return sendSteps(ctx, root.inner, l.appendSteps(added)) }))
 	})
+}
+
+// mustUnopened is must for a call that only buffers unless the transaction has begun meanwhile.
+func (t *managedTx) mustUnopened(call func() error) error {
+	t.used.Store(true)
+	t.mu.Lock()
+	if t.open == nil || t.closed {
+		t.mu.Unlock()
+		return t.must(call)
+	}
+	defer t.mu.Unlock()
+	return call()
+}
+
+// detachMessages copies what the handler may reuse.
+func detachMessages(messages []store.Message) {
+	for i, one := range messages {
+		messages[i].Payload, messages[i].Headers = bytes.Clone(one.Payload), maps.Clone(one.Headers)
+	}
 }
 
 // turn records one append, since a handler may append on behalf of any claim in a batch.

@@ -68,6 +68,7 @@ type shared struct {
 	gists    *sqltext.Gists // nil for one of WithTx
 	setbacks *setbacks
 	signs    signs
+	observed *observed // nil except in observe mode
 
 	store      *Store // nil for one of WithTx
 	savepoints joined.Savepoints

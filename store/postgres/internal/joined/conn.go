@@ -16,6 +16,9 @@ type conn struct {
 	// handler is the last whose context it has seen. Statements without a context follow it.
 	handler  Handler
 	prepared []*stmt
+	// watch takes its place in observe mode, and watched is then the program's transaction.
+	watch   *Watch
+	watched *Watched
 
 	// While the program has a transaction open, one of these is set. It is undecided if it has no context, and no statement yet.
 	undecided *sql.TxOptions
@@ -49,7 +52,7 @@ type session interface {
 
 // route sets c.handler for the next statement: nil means the pool.
 func (c *conn) route(ctx context.Context) error {
-	switch found := c.find(ctx); {
+	switch found := c.handlerOf(ctx); {
 	case c.lent:
 	case c.onPool != nil && found != nil, c.inHandler != nil && found != nil && found.Savepoints() != c.handler.Savepoints():
 		return Refuse(ctx, found, ErrForeignTx)
@@ -66,8 +69,10 @@ func (c *conn) route(ctx context.Context) error {
 }
 
 // run runs a statement after [conn.route].
-func (c *conn) run(ctx context.Context, query string, statement func(on session) error) error {
-	if c.handler == nil {
+func (c *conn) run(ctx context.Context, query string, statement func(on session) error) (err error) {
+	if c.handler == nil && c.watch != nil {
+		defer func() { c.watch.Ran(c.watched, query, err) }()
+	} else if c.handler == nil {
 		c.outside(ctx, query)
 	}
 	switch {
@@ -180,7 +185,9 @@ func (c *conn) begin(ctx, lasting context.Context, options *sql.TxOptions) (err 
 		c.inHandler, err = Begin(ctx, c.handler, options)
 	} else {
 		err = c.onPinned(ctx, func() (err error) {
-			c.onPool, err = c.pinned.BeginTx(lasting, options)
+			if c.onPool, err = c.pinned.BeginTx(lasting, options); err == nil {
+				c.watched = c.watch.Begin(options.Isolation, options.ReadOnly)
+			}
 			return err
 		})
 	}
@@ -195,7 +202,8 @@ func (c *conn) Rollback() error { return c.end((*sql.Tx).Rollback, false) }
 
 func (c *conn) end(onPool func(*sql.Tx) error, commits bool) error {
 	tx, own, lent := c.onPool, c.inHandler, c.lent
-	c.undecided, c.onPool, c.inHandler, c.lent = nil, nil, nil, false
+	c.watch.End(c.watched, commits)
+	c.undecided, c.onPool, c.inHandler, c.watched, c.lent = nil, nil, nil, nil, false
 	switch {
 	case lent && !c.handler.HasReturned():
 		return Refuse(context.Background(), c.handler, errByCall)

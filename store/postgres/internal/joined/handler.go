@@ -29,6 +29,8 @@ type HandlerOn[T Execer] interface {
 	// Use calls statements while nobody else of this handler has the transaction. Once that has returned, Use fails with late.
 	Use(ctx context.Context, late error, statements func(T) error) error
 	HasReturned() bool
+	// Observed returns no watch except in observe mode. There, statements run on the pool unless joins is true.
+	Observed() (watch *Watch, joins bool)
 	// Savepoints are the same for all handlers of a batch.
 	Savepoints() *Savepoints
 }

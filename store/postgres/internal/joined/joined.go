@@ -4,6 +4,7 @@
 //	conn.go      where a statement goes: start here
 //	handler.go   the savepoints in a handler's transaction, and what is refused there
 //	turns.go     how the goroutines of a handler take turns
+//	watch.go     what observe mode reports in place of a refusal
 //	prepared.go  prepared statements
 //	rows.go      results
 package joined

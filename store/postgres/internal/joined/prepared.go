@@ -76,7 +76,7 @@ func (s *stmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driv
 // route returns the statement of the pool if any of its connections will do, and otherwise nil.
 func (s *stmt) route(ctx context.Context) (_ *sql.Stmt, err error) {
 	c := s.conn
-	if err := c.route(ctx); err != nil || c.handler != nil || c.pinned != nil {
+	if err := c.route(ctx); err != nil || c.handler != nil || c.watch != nil || c.pinned != nil {
 		return nil, err
 	}
 	if c.outside(ctx, s.query); s.shared == nil {

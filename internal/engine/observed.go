@@ -1,0 +1,121 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/restore/age"
+	"github.com/oncebox/oncebox/store"
+)
+
+// A message that was handled in observe mode may be redelivered after the switch to Enforce. So one whose timestamp is from the
+// time of observing is compared with its shadow claim. Later ones are not: the key that was on trial may have been wrong.
+
+// undatedWithin is how long after the last observer a message is compared whose timestamp is missing or in the future. It is ample for
+// a deployment, and for the redelivery of what the observer had not acked.
+const undatedWithin = time.Hour
+
+// observers is what a consumer knows of the processes that have run under its name in observe mode.
+type observers struct {
+	// none spares the deliveries of most consumers the mutex.
+	none atomic.Bool
+
+	mu    sync.Mutex
+	until time.Time // no later message has been observed
+	next  time.Time // of the next reading
+}
+
+// observedUntil reads the reports. An observer makes one when a message arrives, unless it has done so within reportEvery.
+func (c *Core) observedUntil(ctx context.Context) time.Time {
+	o := &c.observers
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if time.Now().Before(o.next) {
+		return o.until
+	}
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	reports, err := c.roles.ReportFinder.FindReports(ctx, c.config.Name, store.ReportsCurrent)
+	for _, one := range reports {
+		if until := one.At.Add(2*reportEvery + age.Skew); one.Consumer.Shadow && until.After(o.until) {
+			o.until = until
+		}
+	}
+	o.none.Store(err == nil && o.until.IsZero())
+	if o.next = time.Now().Add(reportEvery); err != nil && !errors.Is(err, store.ErrNoRights) && !errors.Is(err, store.ErrNoTables) {
+		o.next = time.Now().Add(reportTimeout)
+	}
+	return o.until
+}
+
+// shadowOf returns the shadow claim of a message that an observer may have handled.
+func (c *Core) shadowOf(ctx context.Context, d *delivery) (shadow store.Claim, may bool) {
+	switch {
+	case c.observers.none.Load(), c.identity.Shadow, c.roles.ReportFinder == nil:
+		return shadow, false
+	case !d.isCall() && d.message.isRedriven():
+		return shadow, false
+	case d.publishes: // an observer leaves that to the router, which may have failed after the commit
+		return shadow, false
+	case d.stamp.IsZero() && d.isCall() && c.config.Front != "": // an observer keeps no answer that a client could get
+		return shadow, false
+	case d.stamp.IsZero(), time.Until(d.stamp) > age.Skew:
+		if time.Since(c.observedUntil(ctx)) > undatedWithin {
+			return shadow, false
+		}
+	case !d.stamp.Before(c.observedUntil(ctx)):
+		return shadow, false
+	}
+	shadow, key := c.blankClaim(), d.key
+	key.Scope = d.claim.Scope
+	id, err := dedup.NewShadowClaimID(c.config.Name, key)
+	shadow.ID, shadow.Scope, shadow.Consumer.Shadow = id, key.Scope, true
+	return shadow, err == nil
+}
+
+// yieldsTo reports whether an observer has handled the message, or is doing so. It then sets the verdict.
+func (c *Core) yieldsTo(ctx context.Context, d *delivery, shadow *store.Held) bool {
+	verdict := c.decide(ctx, d, shadow.Record, shadow.Now)
+	if verdict != dedup.Replay && verdict != dedup.Busy {
+		return false
+	}
+	d.verdict, d.turn = verdict, store.Turn{}
+	return true
+}
+
+// wasObserved is yieldsTo for a transactional consumer. It comes before the claim, since it needs a connection.
+func (c *Transactional) wasObserved(ctx context.Context, d *delivery) (yields bool, err error) {
+	shadow, may := c.shadowOf(ctx, d)
+	if !may {
+		return false, nil
+	}
+	err = c.ask(ctx, func(ctx context.Context) error {
+		unit, held, err := c.store.Begin(ctx, shadow)
+		if unit != nil {
+			_ = unit.Rollback(ctx) // it was only opened to look
+		}
+		yields = held != nil && c.yieldsTo(ctx, d, held)
+		return err
+	})
+	return yields, err
+}
+
+// observedRecord returns the shadow record to which a message yields, or nil.
+func (l *Leased) observedRecord(ctx context.Context, e *leasedDelivery) (held *store.HeldRecord, err error) {
+	shadow, may := l.shadowOf(ctx, e.delivery)
+	if !may {
+		return nil, nil
+	}
+	err = l.ask(ctx, func(ctx context.Context) (err error) {
+		held, err = l.store.Find(ctx, shadow.ID, "")
+		return err
+	})
+	if held == nil || l.foreign(e, held) || !l.yieldsTo(ctx, e.delivery, &held.Held) {
+		return nil, err
+	}
+	return held, nil
+}
