@@ -12,7 +12,9 @@ import (
 	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
+	"github.com/oncebox/oncebox/store/postgres/internal/joined"
 	"github.com/oncebox/oncebox/store/postgres/internal/relay"
+	"github.com/oncebox/oncebox/store/postgres/internal/sqltext"
 )
 
 // outgoing holds the messages that a unit of work has appended. They are buffered and sent with COMMIT,
@@ -171,6 +173,7 @@ func (t *managedTx) before(ctx context.Context, sql string) error {
 	if t.runs(sql); said.Saves && t.holder != nil && t.healthy() { // a rollback to it would undo a later one
 		t.waitAsAlone()
 	}
+	t.keepLocks(said, sql)
 	if said.Role || t.roles.watched {
 		if err := t.noteRole(ctx); err != nil {
 			return err
@@ -181,6 +184,13 @@ func (t *managedTx) before(ctx context.Context, sql string) error {
 		return t.sendAll(ctx)
 	}
 	return t.sendWhileWritable(ctx, said)
+}
+
+// keepLocks precedes a statement of a handler, so that a lock which that releases is held until COMMIT. Its caller holds the mutex.
+func (t *managedTx) keepLocks(said *sqltext.Gist, sql string) {
+	if said.Leaves && !t.given && t.healthy() && sqltext.ReadLocking(sql).Releases {
+		t.queued = append(t.queued, queued{step{sql: joined.KeepLocks}, ofStore})
+	}
 }
 
 // sendSteps sends steps in one round trip.

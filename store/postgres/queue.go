@@ -86,6 +86,7 @@ func (t *managedTx) queue(ctx context.Context, sql string, args []any) error {
 	return t.must(func() error {
 		t.leaves = t.leaves || said.Leaves
 		t.runs(sql)
+		t.keepLocks(said, sql)
 		if said.Role || t.roles.watched {
 			if err := t.noteRole(ctx); err != nil {
 				return err

@@ -59,15 +59,20 @@ type Savepoints struct {
 	Level sql.IsolationLevel
 
 	running atomic.Int32
-	locks   atomic.Bool // see MayHoldLock
+	locks   atomic.Bool // a statement may have taken an advisory lock of the session
 
 	mu      sync.Mutex // guards the rest, and is held during statements
 	stack   []*Savepoint
 	made    int
 	refused error
-	// owner is the goroutine that has begun those of the stack. freed is nil unless another one waits.
+	// owner is the goroutine that has begun those of the stack.
 	owner string
-	freed chan struct{}
+	// lockers has a goroutine for each advisory lock that it has taken and not released.
+	lockers         []string
+	freed, unlocked waiting
+
+	locked bool // a statement has taken such a lock
+	saved  bool // or has made a savepoint that is not in the stack
 }
 
 // Savepoint is a repository's transaction.
@@ -99,9 +104,23 @@ func Refuse[T Execer](ctx context.Context, of HandlerOn[T], why error) error {
 
 // Run runs a statement of the transaction own, or of none. plain means that it is one of the handler's own transaction; see [Lend].
 func Run[T Execer](ctx context.Context, of HandlerOn[T], own *Savepoint, plain bool, query string, statement func(T) error) error {
-	return inTurn(ctx, of, own, func(tx T, all *Savepoints) error {
-		return all.run(ctx, tx, own, plain, query, func() error { return statement(tx) })
+	does, again := sqltext.ReadLocking(query), false
+	err := inTurn(ctx, of, own, func(tx T, all *Savepoints) error {
+		if does.Unseen {
+			return all.refuse(errLocksAtOnce)
+		}
+		return all.run(ctx, tx, own, plain, query, func() (err error) {
+			if !does.Takes && !does.Releases {
+				return statement(tx)
+			}
+			again, err = all.runLocking(ctx, tx, does, func() error { return statement(tx) })
+			return err
+		})
 	})
+	if err == nil && again {
+		return awaitLockers(ctx, of)
+	}
+	return err
 }
 
 // Begin begins a repository's transaction.
@@ -152,10 +171,6 @@ func (s *Savepoints) Unfinished() error {
 	}
 	return s.refused
 }
-
-// MayHoldLock reports whether a statement may have taken an advisory lock of the session. After a failure, the statement
-// that would release it fails too, and a rollback leaves it.
-func (s *Savepoints) MayHoldLock() bool { return s.locks.Load() }
 
 // Cross notes a write of the store's, such as an event.
 func (s *Savepoints) Cross() {
@@ -246,9 +261,10 @@ const ReadsOnly = "SELECT"
 
 func (s *Savepoints) run(ctx context.Context, tx Execer, own *Savepoint, plain bool, query string, statement func() error) error {
 	said := sqltext.ReadGist(query)
-	if said.Leaves && strings.Contains(strings.ToLower(query), "advisory_lock") {
+	if said.Leaves && strings.Contains(strings.ToLower(query), "advisory_lock") { // a function of such a name may take one too
 		s.locks.Store(true)
 	}
+	s.saved = s.saved || said.Saves
 	beside := slices.ContainsFunc(s.stack, func(one *Savepoint) bool { return one != own && !one.committed })
 	saves := said.Controls == "SAVEPOINT" || said.Controls == "RELEASE" || said.Controls == "ROLLBACK" || said.Several && said.Saves
 	switch {

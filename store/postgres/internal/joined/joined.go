@@ -5,6 +5,7 @@
 //	handler.go   the savepoints in a handler's transaction, and what is refused there
 //	turns.go     how the goroutines of a handler take turns
 //	watch.go     what observe mode reports in place of a refusal
+//	locks.go     advisory locks of the session
 //	prepared.go  prepared statements
 //	rows.go      results
 package joined

@@ -15,7 +15,7 @@ import (
 // mostWait is for a statement whose context never ends.
 const mostWait = time.Minute
 
-var errWaited = errors.New("a statement has waited for the transaction of another goroutine of its handler; " +
+var errWaited = errors.New("a statement has waited for the transaction of another goroutine of its handler, or for its advisory lock; " +
 	"run it in that transaction, or don't wait for it there")
 
 // Goroutine returns the number of the calling one. It does not stop the world. Go has no other way to tell; its stack begins with "goroutine 7 [running]".
@@ -27,18 +27,29 @@ func Goroutine() string {
 
 // inTurn is [use] for a statement of the transaction own, or of none.
 func inTurn[T Execer](ctx context.Context, of HandlerOn[T], own *Savepoint, statements func(T, *Savepoints) error) error {
+	return once(ctx, of, func(all *Savepoints) *waiting {
+		if own != nil || all.isFree() || all.owner == Goroutine() {
+			return nil
+		}
+		return &all.freed
+	}, statements)
+}
+
+// once is [use] as soon as waits returns nil.
+func once[T Execer](ctx context.Context, of HandlerOn[T], waits func(*Savepoints) *waiting, statements func(T, *Savepoints) error) error {
 	of.Savepoints().running.Add(1)
 	defer of.Savepoints().running.Add(-1)
 	for {
 		var free chan struct{}
 		err := use(ctx, of, func(tx T, all *Savepoints) error {
-			if own != nil || all.isFree() || all.owner == Goroutine() {
+			at := waits(all)
+			if at == nil {
 				return statements(tx, all)
 			}
-			if all.freed == nil {
-				all.freed = make(chan struct{})
+			if *at == nil {
+				*at = make(waiting)
 			}
-			free = all.freed
+			free = *at
 			return nil
 		})
 		if free == nil {
@@ -58,8 +69,17 @@ func inTurn[T Execer](ctx context.Context, of HandlerOn[T], own *Savepoint, stat
 func (s *Savepoints) isFree() bool { return len(s.stack) == 0 || s.refused != nil }
 
 func (s *Savepoints) wake() {
-	if s.freed != nil && s.isFree() {
-		close(s.freed)
-		s.freed = nil
+	if s.isFree() {
+		s.freed.wake()
+	}
+}
+
+// waiting is nil unless a goroutine waits.
+type waiting chan struct{}
+
+func (w *waiting) wake() {
+	if *w != nil {
+		close(*w)
+		*w = nil
 	}
 }

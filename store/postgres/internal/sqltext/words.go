@@ -75,6 +75,37 @@ func FirstWrite(sql string) string {
 	return ""
 }
 
+// Locking is what a text does to advisory locks of the session.
+type Locking struct {
+	Takes, Releases bool
+	// All means that it releases them all.
+	All bool
+	// Unseen means that it takes and releases one, with other statements in between.
+	Unseen bool
+}
+
+// ReadLocking finds the calls of the functions for such locks, also in the body of a DO.
+func ReadLocking(sql string) (does Locking) {
+	if !contains(sql, "_advisory_") {
+		return does
+	}
+	words := wordsOf(sql)
+	if FirstWord(sql) == "DO" {
+		words = wordsOf(strings.NewReplacer("$", " ", "'", " ").Replace(sql))
+	}
+	last := 0
+	for i, word := range words {
+		switch strings.TrimSuffix(strings.TrimPrefix(word, `"`), "_shared") {
+		case "pg_advisory_lock", "pg_try_advisory_lock":
+			does.Takes, last = true, i
+		case "pg_advisory_unlock", "pg_advisory_unlock_all":
+			does.Releases, does.All = true, does.All || strings.HasSuffix(word, "all")
+			does.Unseen = does.Unseen || does.Takes && slices.Contains(words[last:i], ";")
+		}
+	}
+	return does
+}
+
 // ReadFunction is ReadStatements for the body of a function in SQL or PL/pgSQL.
 func ReadFunction(body string) (does string, names []string) {
 	words, before := wordsOf(body), ";"
