@@ -17,7 +17,8 @@ import (
 func (c *connection) Destination(context.Context) destination.Broker {
 	address, _ := rabbitmq.ParseURI(c.config.URL) // Connect has checked it
 	return destination.Broker{
-		Kind: destination.RabbitMQ, Hosts: destination.Hosts(c.config.URL), Space: cmp.Or(c.config.Connection.Vhost, address.Vhost), OwnRoute: c.ownRoute,
+		Kind: destination.RabbitMQ, Hosts: destination.Hosts(c.config.URL), Space: cmp.Or(c.config.Connection.Vhost, address.Vhost),
+		OwnRoute: c.ownRoute || c.config.Sink.Properties != nil,
 	}
 }
 

@@ -80,7 +80,7 @@ func Command() *cobra.Command {
 		case at.to.IsOther(last.Broker):
 			return fmt.Errorf("the services of this database publish to %s, so their consumers would not get what goes to %s", last.Broker, at.name)
 		case last.Broker.OwnRoute:
-			return errors.New("the services of this database have a Sink.Route, Topic, Subject or Partitioner of their own: start one of them to publish")
+			return errors.New("the services of this database have a Sink.Route, Partitioner or the like of their own: start one of them to publish")
 		}
 		if !same && at.to.HasOtherHosts(last.Broker) {
 			if err := doubtAddress(ctx, s, last.Broker, at); err != nil {

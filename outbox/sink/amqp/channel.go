@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	errUnroutable = errors.New("broker has returned it: no queue is bound for its exchange and routing key; make one, or fix the route")
+	errUnroutable = errors.New("broker has returned it: no queue is bound for its exchange and routing key; make one, fix the route, or set the sink's AllowUnroutable")
 	errRefused    = errors.New("broker has nacked it: a queue is full and refuses, or has failed")
 	// errCopies says what the broker does with a message that one queue of several refuses; see
 	// https://www.rabbitmq.com/docs/maxlength.
@@ -98,8 +98,8 @@ func (c *channel) publish(one addressed, answer func(error)) {
 	c.mu.Lock()
 	c.underWay = append(c.underWay, sent) // before it can be returned
 	c.mu.Unlock()
-	const mandatory, immediate = true, false
-	confirmation, err := c.open.PublishWithDeferredConfirm(one.exchange, one.routingKey, mandatory, immediate, one.content)
+	const immediate = false
+	confirmation, err := c.open.PublishWithDeferredConfirm(one.exchange, one.routingKey, one.mandatory, immediate, one.content)
 	c.mu.Lock()
 	if sent.confirmation = confirmation; err != nil {
 		c.underWay = slices.DeleteFunc(c.underWay, func(one *sending) bool { return one == sent })

@@ -27,6 +27,13 @@ type Config struct {
 	// Route returns a message's exchange and routing key. Defaults to the default exchange with the
 	// topic as routing key, which delivers to the queue of that name.
 	Route func(store.Outgoing) (exchange, routingKey string)
+	// AllowUnroutable lets the broker discard a message for which no queue is bound, as it does for a publisher that does not set
+	// mandatory. The message then counts as published. A redriven one still waits for a queue, and so does any whose exchange is
+	// missing. Defaults to false: the message waits in the outbox.
+	AllowUnroutable bool
+	// Properties may change a message before it is sent, such as its priority, expiration, timestamp or delivery mode, or give it
+	// headers that are not text. It is not called for a redriven message, and must not change the bytes of the body. Optional.
+	Properties func(store.Outgoing, *amqp.Publishing)
 	// InFlight is the maximum number of unconfirmed messages, at most one per ordering key. Defaults to
 	// 1024, because a confirmation takes many milliseconds.
 	InFlight int

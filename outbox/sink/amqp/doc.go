@@ -12,6 +12,8 @@
 //	                                        └──► channel closed ──► again, on a channel of its own:
 //	                                                                  whose fault is it?
 //
+// With [Config].AllowUnroutable, a message that no queue takes counts as published.
+//
 // If a queue or exchange is missing, a queue is full or a permission is missing, the topic's messages wait
 // for an operator to fix it, and no attempt is counted. A message is marked dead only if it is too large, its
 // headers exceed one frame (128 KB with default server settings), or the broker rejects one of its headers.
@@ -28,6 +30,7 @@
 // The ID is sent in the message-id property, and in the header that Watermill's subscribers read as the UUID. The
 // headers amqp_content_type, amqp_correlation_id and amqp_type become the corresponding properties. Other headers that
 // begin with amqp_ are reserved for the broker and are not sent. The ordering key is in the header [HeaderKey].
+// [Config].Properties sets the other properties.
 //
 // # Not promised
 //

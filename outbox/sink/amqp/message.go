@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -32,6 +33,7 @@ const (
 type addressed struct {
 	exchange, routingKey string
 	content              amqp.Publishing
+	mandatory            bool
 	// headers is the size of the frame that holds the properties and the headers, in bytes.
 	headers int
 }
@@ -60,6 +62,13 @@ func (c Config) address(one store.Outgoing) (addressed, error) {
 		}
 	}
 	restore(&made.content, wire)
+	redriven := one.Headers[headers.Redrive]+one.Headers[store.HeaderRedriven] != ""
+	if made.mandatory = redriven || !c.AllowUnroutable; !redriven && c.Properties != nil {
+		c.Properties(one, &made.content)
+		if made.content.Headers.Validate() != nil {
+			return made, dedup.Permanent(errors.New("Properties: a header has a type that AMQP lacks"))
+		}
+	}
 	return made, made.check()
 }
 
@@ -69,6 +78,7 @@ func (a *addressed) check() error {
 		{"exchange", a.exchange}, {"routing key", a.routingKey}, {"id", a.content.MessageId}, {"content type", a.content.ContentType},
 		{"correlation id", a.content.CorrelationId}, {"type", a.content.Type},
 		{"content encoding", a.content.ContentEncoding}, {"reply to", a.content.ReplyTo}, {"app id", a.content.AppId},
+		{"expiration", a.content.Expiration}, {"user id", a.content.UserId},
 	} {
 		if len(one.value) > maxShort {
 			return dedup.Permanent(fmt.Errorf("%s: %d bytes are more than AMQP's %d", one.name, len(one.value), maxShort))
@@ -85,6 +95,9 @@ func (a *addressed) check() error {
 	}
 	if a.content.Priority != 0 {
 		a.headers++
+	}
+	if !a.content.Timestamp.IsZero() {
+		a.headers += 8
 	}
 	return nil
 }
