@@ -191,3 +191,15 @@ func TestDo_SaysWhatItIgnoresAndNamesDeliver(t *testing.T) {
 	require.Contains(t, log.String(), "Do keeps nothing of a permanent failure")
 	require.Equal(t, 2, strings.Count(log.String(), "call Deliver"))
 }
+
+func TestDeliver_ATombstoneIsRedrivenAsOne(t *testing.T) {
+	t.Parallel()
+	for want, payload := range map[string][]byte{"true": nil, "": {}} {
+		b, runs, gone := setup(t, nil), 0, delivery("1", "")
+		gone.OrderingKey, gone.Payload = "customer-1", payload
+		require.NoError(t, b.Deliver(t.Context(), gone, putting("1", &runs, dedup.Permanent(io.EOF))))
+		sent, err := store.RedriveOrder{}.Message(b.onlyLetter(), 0)
+		require.NoError(t, err)
+		require.Equal(t, want, sent.Headers[headers.Tombstone])
+	}
+}

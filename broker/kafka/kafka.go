@@ -20,6 +20,7 @@ import (
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/broker/internal/topics"
 	"github.com/oncebox/oncebox/consumer/kafka"
+	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/reach"
@@ -112,6 +113,11 @@ func (c *connection) settingsOf(ctx context.Context, topic string) (map[string]s
 	return settings, err
 }
 
+// isPassing reports whether an error ends by itself, as in an election.
+func isPassing(err error) bool {
+	return kerr.IsRetriable(err) || reach.IsDown(err) || reach.IsSilent(err)
+}
+
 func (c *connection) Horizon(ctx context.Context, topic string) (time.Duration, error) {
 	settings, err := c.settingsOf(ctx, topic)
 	switch {
@@ -119,7 +125,7 @@ func (c *connection) Horizon(ctx context.Context, topic string) (time.Duration, 
 		return defaultHorizon, nil
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
 		return 0, fmt.Errorf("it does not exist: create it, or %w", reach.ErrNoTopic)
-	case kerr.IsRetriable(err), reach.IsDown(err), reach.IsSilent(err):
+	case isPassing(err):
 		return 0, fmt.Errorf("read its retention: %w", reach.Down(err))
 	case err != nil:
 		return 0, fmt.Errorf("read its retention, which needs the permission DescribeConfigs: %w", err)
@@ -163,7 +169,12 @@ func (c *connection) Sink(ctx context.Context) (outbox.Sink, error) {
 		return atLeastOnce{made, &c.creator}, nil
 	}
 	made, err := sink.NewTransactional(ctx, c.config.Sink)
-	if err != nil {
+	for isPassing(err) && deadline.Sleep(ctx, askEvery) {
+		made, err = sink.NewTransactional(ctx, c.config.Sink)
+	}
+	if isPassing(err) || err != nil && ctx.Err() != nil {
+		return nil, err
+	} else if err != nil {
 		return nil, fmt.Errorf("%w; or set the broker's AtLeastOnce", err)
 	}
 	c.closeSink = made.Close

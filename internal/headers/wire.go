@@ -8,6 +8,9 @@ import (
 // OnWire is the header of a dead letter, and of its redriven copy, that holds its [Wire]. Sinks remove it.
 const OnWire = "oncebox_wire"
 
+// Tombstone with the value "true" marks a Kafka record whose value is null, since no store keeps nil apart from empty.
+const Tombstone = "kafka_tombstone"
+
 // The brokers of a [Wire].
 const (
 	Kafka = "kafka"

@@ -45,6 +45,9 @@ func MessageOf(id, orderingKey string, payload []byte, metadata map[string]strin
 	maps.Copy(msg.Metadata, metadata)
 	if delete(msg.Metadata, headers.UUID); orderingKey != "" {
 		msg.Metadata[headers.SentKey] = orderingKey
+		if payload == nil { // so that a redrive on Kafka deletes the key too
+			msg.Metadata[headers.Tombstone] = "true"
+		}
 	}
 	return msg
 }

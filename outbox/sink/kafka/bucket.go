@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -43,7 +44,7 @@ type bucket struct {
 
 func newBucket(config Config, shared *kgo.Client, from outbox.Takeover) (*bucket, error) {
 	key, id := fmt.Sprintf("%s/%d", from.Origin, from.Bucket), fmt.Sprintf("%s-%s-%d", config.IDPrefix, from.Origin, from.Bucket)
-	client, err := kgo.NewClient(config.producing(
+	client, err := kgo.NewClient(config.unbounded().producing(
 		kgo.ManualFlushing(), // or the first records are sent alone; a request costs as much as hundreds of records
 		kgo.TransactionTimeout(transactionPages*config.PublishTimeout),
 		kgo.TransactionalID(id),
@@ -191,11 +192,7 @@ func (b *bucket) run(ctx context.Context, records []kgo.Record) ([]error, error)
 	}
 	b.dirty = true
 	answers := make([]error, len(records)) // the client may write to it when this has returned
-	answered := produce(sending, b.client, records, func(i int, err error) { answers[i] = err })
-	flushed := b.client.Flush(sending) == nil
-	if flushed {
-		answered.Wait()
-	}
+	answered, flushed := b.flush(sending, records, answers)
 	if !flushed || errors.Join(answers...) != nil {
 		if err := b.abort(); err != nil {
 			return nil, err
@@ -212,6 +209,27 @@ func (b *bucket) run(ctx context.Context, records []kgo.Record) ([]error, error)
 	}
 	b.dirty = false
 	return answers, nil
+}
+
+// flush sends the records in portions of at most batchBytes, so that a larger record has a batch of its own. The last one has the
+// numbers, and goes with the first portion. After a portion with a failure, the rest is not sent, and has no error.
+func (b *bucket) flush(ctx context.Context, records []kgo.Record, answers []error) (answered *sync.WaitGroup, flushed bool) {
+	answered = new(sync.WaitGroup)
+	send := func(from, to int) {
+		produce(ctx, b.client, answered, records[from:to], func(i int, err error) { answers[from+i] = err })
+	}
+	last := len(records) - 1
+	send(last, last+1)
+	for from := 0; ; {
+		to := from + portion(records[from:last])
+		if send(from, to); b.client.Flush(ctx) != nil {
+			return answered, false
+		}
+		if answered.Wait(); to == last || errors.Join(answers...) != nil {
+			return answered, true
+		}
+		from = to
+	}
 }
 
 // sendCommit outlives ctx: a cancelled call would leave it open what became of the transaction.

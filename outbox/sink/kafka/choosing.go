@@ -18,8 +18,9 @@ type pinned struct {
 // choosing is a partitioner that respects pinned records. It also warns of records without a key.
 type choosing struct {
 	kgo.Partitioner
-	logger func() *slog.Logger // nil if the partitioner is the user's, which may not need a key
-	warned *sync.Map           // topics
+	needsKey bool // the user's partitioner may not
+	logger   func() *slog.Logger
+	warned   *sync.Map // by text and topic
 }
 
 func (c choosing) ForTopic(topic string) kgo.TopicPartitioner {
@@ -53,8 +54,8 @@ func (t topicChoosing) Partition(record *kgo.Record, partitions int) int {
 func (t topicChoosing) PartitionByBackup(record *kgo.Record, partitions int, backup kgo.TopicBackupIter) int {
 	if to, is := record.Context.(pinned); is && to.partition < partitions {
 		return to.partition
-	} else if !is && record.Key == nil && partitions > 1 {
-		t.of.warnOfNoKey(record.Topic, partitions)
+	} else if !is && record.Key == nil && partitions > 1 && t.of.needsKey {
+		t.of.warnOnce(noKey, record.Topic, "partitions", partitions)
 	}
 	if inner, is := t.inner.(kgo.TopicBackupPartitioner); is {
 		return inner.PartitionByBackup(record, partitions, backup)
@@ -62,15 +63,14 @@ func (t topicChoosing) PartitionByBackup(record *kgo.Record, partitions int, bac
 	return t.inner.Partition(record, partitions)
 }
 
-func (c choosing) warnOfNoKey(topic string, partitions int) {
-	if c.logger == nil {
+const noKey = "outbox: messages without an ordering key go to a topic of several partitions, and may be read in any order. " +
+	"If order matters, set outbox.Config.Key or the metadata outbox.MetadataKey"
+
+func (c choosing) warnOnce(text, topic string, more ...any) {
+	if _, before := c.warned.Load([2]string{text, topic}); before {
 		return
 	}
-	if _, before := c.warned.Load(topic); before {
-		return
-	}
-	if _, before := c.warned.LoadOrStore(topic, true); !before {
-		c.logger().Warn("outbox: messages without an ordering key go to a topic of several partitions, and may be read in any order. "+
-			"If order matters, set outbox.Config.Key or the metadata outbox.MetadataKey", "topic", topic, "partitions", partitions)
+	if _, before := c.warned.LoadOrStore([2]string{text, topic}, true); !before {
+		c.logger().Warn(text, append([]any{"topic", topic}, more...)...)
 	}
 }

@@ -31,9 +31,10 @@ type Config struct {
 	// Options are further options of the client, such as for TLS and SASL. They must not weaken
 	// acknowledgement or idempotence. Optional.
 	Options []kgo.Opt
-	// Partitioner chooses a message's partition. Defaults to a hash of the key, as in Kafka's own clients; the
-	// sink then warns once per topic if messages without a key are spread over partitions. A redriven message returns
-	// to the partition that it came from.
+	// Partitioner chooses a message's partition. Defaults to the hash of the key that the Java client, franz-go and kafka-go's
+	// Murmur2Balancer use; the sink then warns once per topic if messages without a key are spread over partitions. If another
+	// client has published to the topic, set [HashPartitioner], [ReferenceHashPartitioner] or [CRC32Partitioner], or most keys
+	// move, and lose their order. A redriven message returns to the partition that it came from.
 	Partitioner kgo.Partitioner
 	// Topic maps a message's topic to a Kafka topic. Defaults to the topic itself.
 	Topic func(topic string) string
@@ -51,7 +52,7 @@ type Config struct {
 	NumbersReplicas int
 	// IDPrefix is the prefix of transactional IDs, for brokers that authorize them by prefix. Defaults to "oncebox".
 	IDPrefix string
-	// Logger receives warnings about messages without a key, the Numbers topic and missing permissions on it.
+	// Logger receives warnings about messages without a key or a payload, the Numbers topic and missing permissions on it.
 	// Defaults to slog.Default at the time of logging.
 	Logger *slog.Logger
 }
@@ -62,9 +63,9 @@ func (c Config) withDefaults() Config {
 	if c.Topic == nil {
 		c.Topic = func(topic string) string { return topic }
 	}
-	chosen := choosing{Partitioner: c.Partitioner, warned: new(sync.Map)}
+	chosen := choosing{Partitioner: c.Partitioner, warned: new(sync.Map), logger: c.logger}
 	if c.Partitioner == nil {
-		chosen.Partitioner, chosen.logger = kgo.UniformBytesPartitioner(sticky, true, true, nil), c.logger
+		chosen.Partitioner, chosen.needsKey = kgo.UniformBytesPartitioner(sticky, true, true, nil), true
 	}
 	c.Partitioner = chosen
 	if c.PublishTimeout == 0 {
@@ -108,6 +109,18 @@ func (c Config) producing(more ...kgo.Opt) []kgo.Opt {
 		kgo.RequiredAcks(kgo.AllISRAcks()), kgo.RecordDeliveryTimeout(c.PublishTimeout),
 		kgo.MaxBufferedRecords(math.MaxInt32), kgo.MaxBufferedBytes(0), // a page has its limits
 	), more...)
+}
+
+// unbounded leaves it to the broker whether a batch is too large, since the client judges by the size before compression. The
+// caller must bound its batches. A limit in Options still holds.
+func (c Config) unbounded() Config {
+	c.Options = append([]kgo.Opt{kgo.ProducerBatchMaxBytesFn(func(topic string) int32 {
+		if topic == "" { // the client checks this one against BrokerMaxWriteBytes, and caps the others
+			return batchBytes
+		}
+		return 1 << 30
+	})}, c.Options...)
+	return c
 }
 
 const (

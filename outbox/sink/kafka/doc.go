@@ -7,7 +7,8 @@
 // Both sinks wait for all in-sync replicas (acks=all) and use idempotent producers, so the client's retries
 // are stored once. The Kafka topic must exist. The ordering key becomes the record key, so messages with the
 // same key go to the same partition. The ID is in the header that Watermill's subscribers read as the UUID. A
-// header "kafka_tombstone" with the value "true" makes the record's value null.
+// header "kafka_tombstone" with the value "true" makes the record's value null. Without it, a nil payload is an empty value,
+// of which the sink warns if the message has a key. The broker judges the size of a record, after compression.
 //
 // Kafka rejects whole batches, so one oversized message fails all others in its batch. [Sink] resends each of them in
 // its own batch, and uses only that result. [Transactional] bisects the page to isolate the message. This makes a topic

@@ -48,6 +48,14 @@ const badChoice = "invalid record partitioning choice"
 // few in-sync replicas.
 var errStuck = fmt.Errorf("%w: it has stored nothing in time, while Kafka answers", outbox.ErrTopicOutage)
 
+// overOption is the client's own MessageTooLarge, whose text would blame the broker.
+type overOption struct{ error }
+
+func (o overOption) Unwrap() error { return o.error }
+func (overOption) Error() string {
+	return "MESSAGE_TOO_LARGE for the client: before compression it exceeds kgo.ProducerBatchMaxBytes or kgo.BrokerMaxWriteBytes; set that in the sink's Options"
+}
+
 func oneOf(err error, known []error) bool {
 	return slices.ContainsFunc(known, func(one error) bool { return errors.Is(err, one) })
 }
@@ -57,6 +65,10 @@ func classify(err error, topic string) error {
 	switch {
 	case err == nil:
 		return nil
+	case errors.Is(err, kerr.MessageTooLarge) && strings.Contains(err.Error(), " compressed_bytes="): // the client adds that to a broker's answer
+		return dedup.Permanent(fmt.Errorf("%w: raise the topic's max.message.bytes, or choose a stronger kgo.ProducerBatchCompression", err))
+	case errors.Is(err, kerr.MessageTooLarge):
+		return dedup.Permanent(overOption{err})
 	case oneOf(err, ofMessage), topic == "", len(topic) > longestTopic: // the client refuses such topics by errors without a name
 		return dedup.Permanent(err)
 	case errors.Is(err, kerr.CorruptMessage): // in transit, or permanent: old brokers return it for a missing key

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
-	"hash/fnv"
 	"maps"
 	"slices"
 
@@ -24,11 +23,7 @@ type sent struct {
 	round int64
 }
 
-func digestOf(id string) uint32 {
-	sum := fnv.New32a()
-	_, _ = sum.Write([]byte(id)) // never fails
-	return sum.Sum32()
-}
+func digestOf(id string) uint32 { return fnv32a([]byte(id)) }
 
 // has reports whether the message is published, and if so marks it as confirmed in round.
 func (n numbers) has(one store.Outgoing, round int64) bool {

@@ -117,7 +117,8 @@ func (p *producer) send(ctx context.Context, messages []store.Outgoing, places [
 	ctx, cancel := context.WithTimeout(ctx, p.config.PublishTimeout)
 	defer cancel()
 	records := p.config.records(chosen)
-	answered := produce(ctx, p.client, records, func(i int, err error) { results[places[i]] = classify(err, records[i].Topic) })
+	answered := new(sync.WaitGroup)
+	produce(ctx, p.client, answered, records, func(i int, err error) { results[places[i]] = classify(err, records[i].Topic) })
 	// Flush returns at the latest at ctx's deadline. Until then a record may be in flight.
 	_ = p.client.Flush(context.WithoutCancel(ctx))
 	answered.Wait()
@@ -129,10 +130,9 @@ func (p *producer) send(ctx context.Context, messages []store.Outgoing, places [
 	}
 }
 
-// produce gives records to the client, which calls answer for each. Wait for the result before you read the answers: Flush does not wait
+// produce gives records to the client, which calls answer for each. Wait for answered before you read the answers: Flush does not wait
 // for a record that was never buffered, as happens if ctx has ended (franz-go, promiseRecordBeforeBuf).
-func produce(ctx context.Context, client *kgo.Client, records []kgo.Record, answer func(i int, err error)) *sync.WaitGroup {
-	answered := new(sync.WaitGroup)
+func produce(ctx context.Context, client *kgo.Client, answered *sync.WaitGroup, records []kgo.Record, answer func(i int, err error)) {
 	answered.Add(len(records))
 	for i := range records {
 		client.Produce(ctx, &records[i], func(_ *kgo.Record, err error) {
@@ -140,13 +140,12 @@ func produce(ctx context.Context, client *kgo.Client, records []kgo.Record, answ
 			answer(i, err)
 		})
 	}
-	return answered
 }
 
-// askAgain resends, each in its own batch, the messages that may have been refused because of another, and
-// replaces their results. If one fails again, later messages of its key stay untried for the relay to handle.
+// askAgain resends, each in its own batch, the messages that may have been refused because of another or by their size before
+// compression, and replaces their results. If one fails again, later messages of its key stay untried for the relay to handle.
 func (p *producer) askAgain(ctx context.Context, messages []store.Outgoing, results []error) {
-	client, err := kgo.NewClient(p.config.producing(kgo.ProducerLinger(0), kgo.AllowIdempotentProduceCancellation())...)
+	client, err := kgo.NewClient(p.config.unbounded().producing(kgo.ProducerLinger(0), kgo.AllowIdempotentProduceCancellation())...)
 	if err != nil {
 		return // the same options worked before
 	}

@@ -18,6 +18,10 @@ const (
 	HeaderTombstone = "kafka_tombstone"
 )
 
+// emptyValue is a warning, since no store keeps a nil payload apart from an empty one.
+const emptyValue = "outbox: a message with a key and no payload is published with an empty value, which deletes nothing. " +
+	"For a tombstone, give it the header " + HeaderTombstone + " with the value true"
+
 // records converts messages to records, with capacity for one more. They share three allocations, since
 // they are most of what a page allocates.
 func (c Config) records(messages []store.Outgoing) []kgo.Record {
@@ -53,8 +57,27 @@ func (c Config) records(messages []store.Outgoing) []kgo.Record {
 		}
 		made.Headers = slices.Clip(sent[from:])
 		restore(made, wire)
+		if made.Value != nil && len(made.Value) == 0 && one.Key != "" && wire.Record == nil {
+			c.Partitioner.(choosing).warnOnce(emptyValue, made.Topic)
+		}
 	}
 	return records
+}
+
+// portion returns how many of the first records surely fit into one batch, or 1 if the first does not.
+func portion(records []kgo.Record) int {
+	const perBatch, perRecord, perHeader = 128, 40, 10 // bytes at most
+	size := perBatch
+	for i := range records {
+		size += perRecord + len(records[i].Key) + len(records[i].Value)
+		for _, one := range records[i].Headers {
+			size += perHeader + len(one.Key) + len(one.Value)
+		}
+		if size > batchBytes {
+			return max(i, 1)
+		}
+	}
+	return len(records)
 }
 
 // restore gives a redriven record the headers, the key and the partition that it came with.

@@ -35,20 +35,24 @@ func prepareNumbers(ctx context.Context, config Config, client *kgo.Client) erro
 	defer cancel()
 	topic := numbersTopic{config, kadm.NewClient(client)}
 	brokers, err := topic.check(ctx)
-	if !errors.Is(err, kerr.UnknownTopicOrPartition) {
-		return err
-	}
-	if err := topic.make(ctx, brokers); err != nil {
-		return err
-	}
-	return onceMade(ctx, func() error {
-		ends, err := topic.admin.ListEndOffsets(ctx, config.Numbers) // each partition's leader answers
-		if err := errors.Join(err, ends.Error()); err != nil {
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		if err := topic.make(ctx, brokers); err != nil {
 			return err
 		}
-		_, err = topic.check(ctx)
+	} else if !kerr.IsRetriable(err) { // otherwise another process may have just made it
+		return err
+	}
+	err = onceMade(ctx, func() error {
+		_, err := topic.check(ctx)
 		return err
 	})
+	if err == nil { // if the leaders take longer, the relay waits for them
+		_ = onceMade(ctx, func() error {
+			ends, err := topic.admin.ListEndOffsets(ctx, config.Numbers)
+			return errors.Join(err, ends.Error())
+		})
+	}
+	return err
 }
 
 // onceMade retries ask until the brokers know the newly created topic.

@@ -85,6 +85,9 @@ func (s *Sink) publish(ctx context.Context, one store.Outgoing) error {
 		msg.Metadata.Set(name, value)
 	}
 	delete(msg.Metadata, headers.OnWire)
+	if one.Headers[headers.Tombstone] == "true" {
+		msg.Payload = nil
+	}
 	if one.Key != "" {
 		msg.Metadata.Set(MetadataKey, one.Key)
 	}

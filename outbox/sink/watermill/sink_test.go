@@ -222,3 +222,12 @@ func TestNew_RefusesAGoChannelThatLosesMessages(t *testing.T) {
 	_, err = sink.New(publisher{}, sink.Config{InFlight: -1})
 	require.ErrorContains(t, err, "InFlight")
 }
+
+func TestSink_GivesATombstoneANilPayload(t *testing.T) {
+	t.Parallel()
+	var got *message.Message
+	to := open(t, func(_ string, msg *message.Message) error { got = msg; return nil }, sink.Config{})
+	gone := store.Message{Topic: "topic", Key: "key", Headers: map[string]string{"kafka_tombstone": "true"}, Payload: []byte{}}
+	require.Equal(t, []error{nil}, to.Publish(t.Context(), page(gone)))
+	require.Nil(t, got.Payload)
+}

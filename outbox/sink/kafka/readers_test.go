@@ -1,0 +1,92 @@
+package kafka_test
+
+import (
+	"bytes"
+	"crypto/rand"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/destination"
+	"github.com/oncebox/oncebox/outbox/sink/kafka"
+	"github.com/oncebox/oncebox/store"
+)
+
+func noise(size int) []byte {
+	made := make([]byte, size)
+	_, _ = rand.Read(made)
+	return made
+}
+
+func TestSinks_LeaveTheSizeOfARecordToTheBroker(t *testing.T) {
+	t.Parallel()
+	c := open(t)
+	for name, to := range c.sinks() {
+		topic, of := c.make(strings.ReplaceAll(name, " ", "-"), nil), &pages{origin: c.prefix}
+		page := of.of(slices.Repeat([]string{topic}, 12)...)
+		for i := range page.Messages {
+			page.Messages[i].Payload = noise(300_000)
+		}
+		page.Messages[5].Payload = bytes.Repeat([]byte(`{"sku":"a-17","count":1},`), 120_000)
+		require.Equal(t, make([]error, 12), to.Publish(t.Context(), page), name)
+		require.LessOrEqual(t, c.stored(topic), int64(12+2), "%s: no batch was refused, so nothing was aborted; a partition has one marker", name)
+
+		page = of.of(topic, topic, topic)
+		page.Messages[1].Payload = noise(2_000_000)
+		results := to.Publish(t.Context(), page)
+		require.NoError(t, results[0], name)
+		require.Equal(t, dedup.ClassPermanent, dedup.ClassOf(results[1]), name)
+		require.ErrorContains(t, results[1], "max.message.bytes", name)
+		require.NoError(t, results[2], name)
+	}
+}
+
+func TestSink_NamesTheOptionThatRefusesARecord(t *testing.T) {
+	t.Parallel()
+	c := open(t)
+	for _, options := range [][]kgo.Opt{{kgo.ProducerBatchMaxBytes(1000)}, {kgo.BrokerMaxWriteBytes(2 << 20)}} {
+		config := c.config()
+		config.Options = options
+		to, err := kafka.New(config)
+		require.NoError(t, err)
+		t.Cleanup(to.Close)
+		page := (&pages{origin: c.prefix}).of(c.make(rand.Text(), nil))
+		page.Messages[0].Payload = make([]byte, 3<<20)
+		err = to.Publish(t.Context(), page)[0]
+		require.Equal(t, dedup.ClassPermanent, dedup.ClassOf(err))
+		require.ErrorContains(t, err, "ProducerBatchMaxBytes")
+		require.NotContains(t, err.Error(), "server")
+	}
+}
+
+func TestSink_WarnsOnceOfAnEmptyValueThatIsNoTombstone(t *testing.T) {
+	t.Parallel()
+	c := open(t)
+	empty, deleted := c.make("empty", nil), c.make("deleted", nil)
+	var logged strings.Builder
+	config := c.config()
+	config.Logger, config.Partitioner = slog.New(slog.NewTextHandler(&logged, nil)), kafka.HashPartitioner()
+	to, err := kafka.New(config)
+	require.NoError(t, err)
+	t.Cleanup(to.Close)
+	page := (&pages{origin: c.prefix}).of(empty, empty, deleted)
+	page.Messages[0].Payload, page.Messages[1].Payload, page.Messages[2].Payload = nil, []byte{}, []byte{}
+	page.Messages[2].Headers = map[string]string{kafka.HeaderTombstone: "true"}
+	require.Equal(t, make([]error, 3), to.Publish(t.Context(), page))
+	require.Equal(t, 1, strings.Count(logged.String(), kafka.HeaderTombstone))
+	require.Contains(t, logged.String(), empty)
+}
+
+func TestSinks_SayWhereTheyPublish(t *testing.T) {
+	t.Parallel()
+	for name, to := range open(t).sinks() {
+		require.NotEmpty(t, destination.Of(t.Context(), to).Cluster, name)
+		require.Equal(t, "topic orders", destination.Behind(to).Route(store.Outgoing{Message: store.Message{Topic: "orders"}}), name)
+		require.ErrorContains(t, destination.Refuse(to, store.Message{Topic: "no topic"}), "Topic", name)
+	}
+}
