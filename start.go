@@ -252,7 +252,9 @@ func (r *run) newRelay(ctx context.Context) error {
 	config := r.config.Relay
 	config.Logger, config.Tracer = cmp.Or(config.Logger, r.config.Logger), cmp.Or(config.Tracer, r.config.Tracer)
 	config.OnEvent = both(r.monitor.ofRelay(), config.OnEvent)
-	r.relay, err = outbox.NewRelay(st, sink, config)
+	if r.relay, err = outbox.NewRelay(st, sink, config); err == nil && destination.Behind(sink).Name == nil {
+		destination.Behind(r.relay).Name = destination.Behind(r.broker).Name
+	}
 	return err
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -255,7 +256,8 @@ func (s *session) verdict(attempts int, f failure) (wait time.Duration, dead, re
 		grown := float64(s.config.RetryMin) * math.Pow(1.5, float64(attempts-1))
 		wait = time.Duration(min(grown, float64(s.config.RetryMax)) * (0.75 + rand.Float64()/2))
 	}
-	return wait, dead, dead && s.config.OnDead == ContinueKey
+	// A redriven copy has only borrowed its key from another producer, and is out of order anyway.
+	return wait, dead, dead && (s.config.OnDead == ContinueKey || f.message.Headers[headers.Redrive] != "")
 }
 
 // tellParked reports messages that were parked just now.

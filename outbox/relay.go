@@ -58,7 +58,7 @@ type RelayConfig struct {
 	// factor of 1.5, with jitter. They default to 1 s and 5 min.
 	RetryMin, RetryMax time.Duration
 	// OnDead is [HoldKey] or [ContinueKey]. Defaults to HoldKey, so that no message of a key
-	// overtakes one that was marked dead.
+	// overtakes one that was marked dead. A redriven message that is dead never holds its key.
 	OnDead DeadPolicy
 	// KeepPublished is how long a published message stays in the store at most, counted from its append. It may go
 	// sooner, and stays longer while an unpublished one shares its slot. It needs [store.Expiring]. At least a minute;

@@ -49,7 +49,11 @@ type session struct {
 	asked     chan struct{} // a worker has become idle, or the relay has begun to listen
 	woken     chan struct{} // another process has committed messages, or delayed ones were moved
 	due       chan struct{} // delayed messages are due
+	reshared  chan struct{} // another relay has come or gone
 	untidy    atomic.Bool   // a poll asks for tidying
+
+	sampling sync.Mutex
+	sampled  map[string]bool // topics; nil in a visit
 
 	// Only the opener uses these.
 	dueAt  time.Time     // when the next delayed message is due
@@ -75,6 +79,7 @@ func (r *Relay) runSession(ctx context.Context, id store.RelayID, rung <-chan st
 		Relay: r, broker: to, began: time.Now(), id: id, store: bounded{Outbox: r.store, holdups: r.holdups, limit: r.config.LeaseFor}, rung: rung, hasRounds: true,
 		failed: make(chan error, 1), asked: make(chan struct{}, 1), due: make(chan struct{}, 1), woken: make(chan struct{}, 1),
 		buckets: make(map[int]*worker), idle: make(map[int]store.Cursor), opening: make(map[int]bool),
+		reshared: make(chan struct{}, 1), sampled: make(map[string]bool),
 	}
 	if s.opened = sync.NewCond(&s.turn); by.inCall {
 		s.call = by
@@ -99,6 +104,7 @@ func (r *Relay) runSession(ctx context.Context, id store.RelayID, rung <-chan st
 	loops.Go(func() error { return s.tidy(looping) })
 	loops.Go(func() error { return s.expire(looping) })
 	loops.Go(func() error { return s.watch(looping) })
+	loops.Go(func() error { return s.compare(looping) })
 	loops.Go(func() error {
 		select {
 		case err := <-s.failed:
@@ -185,6 +191,9 @@ func (s *session) renew(ctx, working context.Context, fresh bool) error {
 	lease, err := s.store.Lease(ctx, request)
 	if err != nil {
 		return err
+	}
+	if !fresh && s.share != lease.Share {
+		signal(s.reshared)
 	}
 	s.share = lease.Share
 	s.doubt(request.Unparked, lease.Unparked)

@@ -42,6 +42,9 @@ func appending(ctx context.Context, topic string) context.Context {
 // send publishes a batch, and records each message in the trace in which it was appended.
 func (w *worker) send(ctx context.Context, batch []store.Outgoing) []error {
 	began := time.Now()
+	if len(batch) > 0 {
+		w.session.sample(batch[0].Topic)
+	}
 	results := w.session.sink.Publish(ctx, w.pageOf(restored(batch)))
 	if w.session.config.Tracer == nil || len(results) != len(batch) {
 		return results

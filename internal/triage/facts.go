@@ -41,6 +41,7 @@ type Facts struct {
 	BlockedAt time.Time
 
 	lapse Lapse
+	split string // how two relays differ
 }
 
 // Store is what [Gather] needs. It also asks for [store.DeferralReader], [store.Staleness], [store.ReportFinder],

@@ -29,6 +29,8 @@ const (
 	Lifecycle = " lifecycle"
 	// Outbox is the broker to which the outbox is published; see package destination.
 	Outbox = " outbox"
+	// Relays is where the relays publish; see package destination.
+	Relays = " relays"
 	// Scheduled is the last scheduled call of a function; see package destination.
 	Scheduled = " scheduled"
 	// Traffic is what the services have handled in the last hour; see package traffic.
@@ -46,6 +48,7 @@ var subjects = map[string]string{
 	Reconciled: "what was reconciled",
 	Lifecycle:  "which consumers are paused",
 	Outbox:     "the outbox's broker",
+	Relays:     "where the relays publish",
 	Scheduled:  "the last scheduled call",
 	Traffic:    "the last hour's traffic",
 }
