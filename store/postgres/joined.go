@@ -14,7 +14,8 @@ import (
 
 // Joined returns a handle to give to GORM, sqlx, ent, bun or sqlc in place of the pool. A statement that has a handler's context, or
 // one derived from it, runs in that handler's transaction. Any other runs on the pool, so one repository serves handlers and HTTP.
-// Set limits on the pool, and use it for [sql.Conn.Raw]. Closing the handle leaves the pool open.
+// Use the pool for [sql.Conn.Raw]. A limit that is set on the handle is moved to the pool, unless that has its own; this is logged.
+// Closing the handle leaves the pool open.
 //
 // In a handler:
 //
@@ -22,6 +23,7 @@ import (
 //   - Any other write has a savepoint to itself, which takes two more round trips. So the handler can go on after a constraint has
 //     refused it. After any other failed statement, the attempt fails.
 //   - Each result is read whole into memory. Goroutines take turns, and wait for the end of each other's transactions.
+//   - An advisory lock of the session is held until the handler's transaction ends. A mutex is not, so lock rows with FOR UPDATE.
 //   - The transaction of [SQLTxFrom] is one of such a handle too. So it takes no statement that was prepared elsewhere.
 //
 // In observe mode all statements run on the pool until the handler takes or uses its transaction, and what would be refused is logged.
@@ -33,6 +35,7 @@ import (
 //   - BEGIN, COMMIT or ROLLBACK as a statement, and a transaction that is still open when the handler returns
 //   - the rollback of a repository's transaction if others have written or published while it was open
 //   - a statement with the handler's context in a transaction that has begun on the pool
+//   - a text of several statements that takes and releases an advisory lock
 //   - a consumer's handler that returns nil after its context has ended, since a statement may have failed unseen
 //
 // A statement of a goroutine that outlives its handler fails with [store.ErrTxClosed], and is logged.
@@ -41,11 +44,15 @@ import (
 // table, at most once a minute for each. If it is meant to survive a rollback, make it through the pool itself.
 func (s *SQLStore) Joined() *sql.DB {
 	if s.lender.Load() == nil {
-		if own := joined.Open(s.pool, s.joiningOf, nil); !s.lender.CompareAndSwap(nil, own) {
+		if own := joined.Open(s.pool, s.joiningOf, nil, nil); !s.lender.CompareAndSwap(nil, own) {
 			_ = own.Close() // it has no connection
 		}
 	}
-	return joined.Open(s.pool, s.joiningOf, s.warnIfStray)
+	return joined.Open(s.pool, s.joiningOf, s.warnIfStray, func(most int) {
+		s.warnings.Log(context.Background(), s.logger, slog.LevelWarn, "limits", "a limit was set on the handle of Joined, and now applies to the pool unless that has its own",
+			"max_open_conns", most, "risk", "the checks of the pool's size at the start have not seen it",
+			"next", "call SetMaxOpenConns, SetMaxIdleConns and the like on the pool; each running handler holds one of its connections")
+	})
 }
 
 // joins reports whether the program has called Joined.

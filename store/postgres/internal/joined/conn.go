@@ -52,6 +52,9 @@ type session interface {
 
 // route sets c.handler for the next statement: nil means the pool.
 func (c *conn) route(ctx context.Context) error {
+	if c.handle.Stats().MaxOpenConnections > 0 { // then Connect may never be called again
+		c.moveLimits()
+	}
 	switch found := c.handlerOf(ctx); {
 	case c.lent:
 	case c.onPool != nil && found != nil, c.inHandler != nil && found != nil && found.Savepoints() != c.handler.Savepoints():

@@ -60,6 +60,7 @@ type Savepoints struct {
 
 	running atomic.Int32
 	locks   atomic.Bool // a statement may have taken an advisory lock of the session
+	cut     atomic.Bool // see Explain
 
 	mu      sync.Mutex // guards the rest, and is held during statements
 	stack   []*Savepoint
@@ -83,6 +84,8 @@ type Savepoint struct {
 	crossed bool
 	// committed means that it is released as soon as those above it have ended.
 	committed bool
+	// atCommit are the statements that do what ON COMMIT asks of its temporary tables.
+	atCommit []string
 }
 
 func use[T Execer](ctx context.Context, of HandlerOn[T], statements func(T, *Savepoints) error) error {
@@ -93,8 +96,21 @@ func use[T Execer](ctx context.Context, of HandlerOn[T], statements func(T, *Sav
 		all.mu.Lock()
 		defer all.mu.Unlock()
 		defer all.wake()
-		return statements(tx, all)
+		cut, err := all.cut.Load(), statements(tx, all)
+		if cut {
+			return all.Explain(err)
+		}
+		all.cut.Store(err != nil && ctx.Err() != nil)
+		return err
 	})
+}
+
+// Explain names the cause of an error that follows a statement whose context has ended. Both drivers then give up the connection.
+func (s *Savepoints) Explain(err error) error {
+	if err == nil || !s.cut.Load() || db.SQLState(err) != "" {
+		return err
+	}
+	return fmt.Errorf("%w; an earlier statement was cut short by its context, which ends the handler's transaction", err)
 }
 
 // Refuse forbids COMMIT, and returns why.
@@ -213,6 +229,9 @@ func (s *Savepoints) begin(ctx context.Context, tx Execer, options *sql.TxOption
 
 // commit rolls back after a failed statement, as a pool does.
 func (s *Savepoints) commit(ctx context.Context, tx Execer, own *Savepoint) error {
+	for _, one := range own.atCommit {
+		_, _ = s.control(ctx, tx, one) // after an error the release fails too
+	}
 	own.committed = true
 	err := s.release(ctx, tx)
 	if db.SQLState(err) == db.InFailedTransaction {
@@ -264,7 +283,9 @@ func (s *Savepoints) run(ctx context.Context, tx Execer, own *Savepoint, plain b
 	if said.Leaves && strings.Contains(strings.ToLower(query), "advisory_lock") { // a function of such a name may take one too
 		s.locks.Store(true)
 	}
-	s.saved = s.saved || said.Saves
+	if s.saved = s.saved || said.Saves; own != nil && said.Leaves {
+		own.atCommit = append(own.atCommit, sqltext.AtCommit(query)...)
+	}
 	beside := slices.ContainsFunc(s.stack, func(one *Savepoint) bool { return one != own && !one.committed })
 	saves := said.Controls == "SAVEPOINT" || said.Controls == "RELEASE" || said.Controls == "ROLLBACK" || said.Several && said.Saves
 	switch {

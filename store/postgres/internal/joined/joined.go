@@ -6,6 +6,7 @@
 //	turns.go     how the goroutines of a handler take turns
 //	watch.go     what observe mode reports in place of a refusal
 //	locks.go     advisory locks of the session
+//	limits.go    limits that the program sets on the handle
 //	prepared.go  prepared statements
 //	rows.go      results
 package joined
@@ -21,11 +22,12 @@ import (
 const mostIdle = 1024
 
 // Open returns the handle. find returns the handler of a context if its transaction is one of pool, and otherwise nil.
-// outside is told of each statement that goes to the pool.
-func Open(pool *sql.DB, find func(context.Context) Handler, outside func(ctx context.Context, query string)) *sql.DB {
-	db := sql.OpenDB(&connector{pool: pool, find: find, outside: outside, shared: make(map[string]*sharedStmt)})
-	db.SetMaxIdleConns(mostIdle)
-	return db
+// outside is told of each statement that goes to the pool, and limited of the pool's size after the handle was given a limit.
+func Open(pool *sql.DB, find func(context.Context) Handler, outside func(ctx context.Context, query string), limited func(most int)) *sql.DB {
+	c := &connector{pool: pool, find: find, outside: outside, limited: limited, shared: make(map[string]*sharedStmt)}
+	c.handle = sql.OpenDB(c)
+	c.handle.SetMaxIdleConns(mostIdle)
+	return c.handle
 }
 
 // levelLent marks the call of Lend, since a driver gets nothing else of it.
@@ -47,14 +49,20 @@ func PoolOf(db *sql.DB) *sql.DB {
 
 // connector is the driver too.
 type connector struct {
-	pool    *sql.DB
-	find    func(context.Context) Handler
-	outside func(ctx context.Context, query string)
+	pool, handle *sql.DB
+	find         func(context.Context) Handler
+	outside      func(ctx context.Context, query string)
+	limited      func(most int)
 
 	mu     sync.Mutex
 	shared map[string]*sharedStmt // by query
+	moved  limits
 }
 
-func (c *connector) Connect(context.Context) (driver.Conn, error) { return &conn{connector: c}, nil }
-func (c *connector) Driver() driver.Driver                        { return c }
-func (c *connector) Open(name string) (driver.Conn, error)        { return c.pool.Driver().Open(name) }
+func (c *connector) Connect(context.Context) (driver.Conn, error) {
+	c.moveLimits()
+	return &conn{connector: c}, nil
+}
+
+func (c *connector) Driver() driver.Driver                 { return c }
+func (c *connector) Open(name string) (driver.Conn, error) { return c.pool.Driver().Open(name) }

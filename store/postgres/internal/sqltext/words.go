@@ -106,6 +106,29 @@ func ReadLocking(sql string) (does Locking) {
 	return does
 }
 
+// AtCommit returns a statement for each temporary table that sql creates with ON COMMIT DROP or DELETE ROWS, which does that.
+func AtCommit(sql string) (statements []string) {
+	words, table := wordsOf(sql), ""
+	for i, word := range words {
+		switch at := i + 1; {
+		case word == "table" && (wordAt(words, i-1) == "temp" || wordAt(words, i-1) == "temporary"):
+			if wordAt(words, at) == "if" && wordAt(words, at+1) == "not" {
+				at += 3
+			}
+			if wordAt(words, at+1) == "." {
+				at += 2
+			}
+			table = `pg_temp."` + strings.ReplaceAll(strings.TrimPrefix(wordAt(words, at), `"`), `"`, `""`) + `"`
+		case table == "", word != "commit", wordAt(words, i-1) != "on":
+		case wordAt(words, at) == "drop":
+			statements = append(statements, `DROP TABLE IF EXISTS `+table+` CASCADE`)
+		case wordAt(words, at) == "delete":
+			statements = append(statements, `DELETE FROM `+table)
+		}
+	}
+	return statements
+}
+
 // ReadFunction is ReadStatements for the body of a function in SQL or PL/pgSQL.
 func ReadFunction(body string) (does string, names []string) {
 	words, before := wordsOf(body), ";"
