@@ -91,7 +91,7 @@ type Config struct {
 	// MaxAttempts is the number of failed runs after which a message is dead-lettered. Defaults to 10.
 	MaxAttempts int
 	// HandlerTimeout bounds one run of the handler; its context ends then, and the database
-	// ends a transaction that is left idle for longer. Defaults to 30 s.
+	// ends a transaction that is left idle for longer. Observe mode only logs such a run. Defaults to 30 s.
 	HandlerTimeout time.Duration
 	// ShutdownGrace is how long a running handler may go on after the message's context was
 	// cancelled, as the router does when it closes. Defaults to 10 s; negative: no grace.

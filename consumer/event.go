@@ -42,7 +42,8 @@ const (
 	EventAbandoned EventKind = "abandoned"
 	// EventFlooded: its scope has used too many new keys; nacked, not counted.
 	EventFlooded EventKind = "flooded"
-	// EventObserved: the verdict or the class shows what Enforce would have done.
+	// EventObserved: the verdict or the class shows what Enforce would have done. The class "refused" stands for something that it
+	// would refuse in a handler. That event has no claim, and may come from another goroutine, after the outcome.
 	EventObserved EventKind = "observed"
 )
 

@@ -2,6 +2,7 @@ package consumer_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -55,6 +56,46 @@ func TestObserved_AMessageDoesNotRunAgainAfterTheSwitch(t *testing.T) {
 			require.False(t, runs(in(dedup.Enforce), "late in the rollout", time.Hour))
 		})
 	}
+}
+
+func TestObserved_AMessageWithoutAUsableTimeIsComparedForAnHour(t *testing.T) {
+	t.Parallel()
+	for _, sent := range []time.Time{{}, time.Unix(time.Now().UnixMilli(), 0)} {
+		synctest.Test(t, func(t *testing.T) {
+			b, runs := setup(t, nil), 0
+			observing, err := consumer.New(b.memory, consumer.Config{Name: "billing", Key: consumer.MessageUUID(), Mode: dedup.Observe})
+			require.NoError(t, err)
+			enforcing, err := consumer.New(b.memory, consumer.Config{Name: "billing", Key: consumer.MessageUUID()})
+			require.NoError(t, err)
+			deliver := func(to *consumer.Consumer) int {
+				require.NoError(t, to.Deliver(t.Context(), consumer.Delivery{Topic: "orders", ID: "1", Sent: sent}, func(context.Context) error { runs++; return nil }))
+				return runs
+			}
+			deliver(observing)
+			time.Sleep(time.Hour)
+			require.Equal(t, 1, deliver(enforcing))
+			time.Sleep(10 * time.Minute)
+			require.Equal(t, 2, deliver(enforcing), "the key may mean something else by now")
+		})
+	}
+}
+
+func TestObserve_AHandlersContextEndsOnlyAfterThatOfItsDelivery(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t, func(c *consumer.Config) { c.Mode = dedup.Observe })
+		loop, stop := context.WithCancel(t.Context())
+		var kept []context.Context
+		for _, id := range []string{"1", "2"} {
+			require.NoError(t, b.Deliver(loop, delivery(id, ""), func(ctx context.Context) error { kept = append(kept, ctx); return nil }))
+		}
+		time.Sleep(time.Hour)
+		stop()
+		time.Sleep(consumer.DefaultShutdownGrace - time.Second)
+		require.NoError(t, errors.Join(kept[0].Err(), kept[1].Err()))
+		<-kept[0].Done()
+		<-kept[1].Done()
+	})
 }
 
 func TestObserved_ABatchLeavesSuchAMessageToComeAlone(t *testing.T) {

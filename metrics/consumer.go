@@ -101,7 +101,9 @@ func (v *consumerVectors) series(name string) *consumerSeries {
 	for _, verdict := range []dedup.Verdict{dedup.Replay, dedup.Busy, dedup.KeyReused, dedup.FailedBefore, dedup.Expired} {
 		s.observed.WithLabelValues(string(verdict))
 	}
-	s.observed.WithLabelValues(string(dedup.ClassInvalidKey))
+	for _, class := range []dedup.Class{dedup.ClassInvalidKey, dedup.ClassInfrastructure, "refused"} {
+		s.observed.WithLabelValues(string(class))
+	}
 	return s
 }
 

@@ -20,7 +20,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/loop"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/testing/await"
@@ -364,4 +366,41 @@ func TestObserve_TellsWhatEnforceRefuses(t *testing.T) {
 		require.NoError(t, o.consumer(consumer.Config{}).Deliver(t.Context(), numbered(0), func(context.Context) error { return o.note(context.Background()) }))
 		require.Regexp(t, `consumer=billing seen="the handler has run INSERT notes without its context"`, o.logged())
 	})
+}
+
+func TestObserve_ALoopsServiceLeavesRepositoriesOnThePool(t *testing.T) {
+	t.Parallel()
+	const many = 20
+	o := &observing{shop: open(t), t: t}
+	o.admin(`CREATE TABLE notes (id serial)`)
+	pool, feed := o.sql(t, "postgres"), &loop.Broker{Horizon: time.Hour}
+	pool.SetMaxOpenConns(10)
+	s := oncebox.New(oncebox.SQL(pool, postgres.Config{Schema: o.schema}), oncebox.Config{Broker: feed, Logger: slog.New(slog.NewTextHandler(o, nil))})
+	db := s.Store().(*postgres.SQLStore).Joined()
+	defer func() { require.NoError(t, db.Close()) }()
+	type placed struct {
+		ID string `json:"id" once:"key,nofingerprint"`
+	}
+	var running sync.WaitGroup
+	running.Add(many)
+	oncebox.Handle(s, "billing", "orders", func(ctx context.Context, _ *sql.Tx, _ placed) error {
+		err := errorOf(db.ExecContext(ctx, note))
+		running.Done()
+		running.Wait()
+		return err
+	})
+	s.Configure(func(c *oncebox.Settings) { c.Mode = dedup.Observe })
+	ctx, stop := context.WithCancel(t.Context())
+	var service, all errgroup.Group
+	service.Go(func() error { return s.Run(ctx) })
+	for n := range many {
+		id := strings.Repeat("o", n) // the first has no key
+		all.Go(func() error {
+			return feed.Deliver(ctx, "billing", consumer.Delivery{Payload: fmt.Appendf(nil, `{"id": %q}`, id)})
+		})
+	}
+	err := all.Wait()
+	stop()
+	require.NoError(t, errors.Join(err, service.Wait()))
+	require.Equal(t, []int{many, many - 1}, []int{o.rows("notes"), o.rows(o.schema + ".inbox")})
 }
