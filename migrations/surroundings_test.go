@@ -179,3 +179,34 @@ func TestUp_GoesOnWhereSomebodyHasRunThePrintedSQL(t *testing.T) {
 	exec(t, conn, `SELECT version FROM oncebox.schema_version`)
 	upToDate(t, conn, true)
 }
+
+func TestPrint_RecordsAnUpgradeAndNeverLowersTheVersion(t *testing.T) {
+	t.Parallel()
+	db := pgtest.Open(t)
+	conn, options := connect(t, db), migrations.Options{Schema: db.Schema}
+	var printed strings.Builder
+	require.NoError(t, migrations.Print(&printed, options))
+	exec(t, conn, printed.String())
+	_, end, _ := strings.Cut(printed.String(), "-- How far the tables are.")
+	for ahead, want := range map[int]int{-1: 0, 1: 1} {
+		state, err := migrations.Status(t.Context(), conn, options)
+		require.NoError(t, err)
+		exec(t, conn, fmt.Sprintf(`UPDATE %s.schema_version SET version = %d; %s`, db.Schema, state.Latest+ahead, end))
+		state, err = migrations.Status(t.Context(), conn, options)
+		require.NoError(t, err)
+		require.Equal(t, state.Latest+want, state.Current)
+	}
+}
+
+func TestUp_NamesACopyWithoutRows(t *testing.T) {
+	t.Parallel()
+	db := pgtest.Open(t)
+	conn, options := connect(t, db), migrations.Options{Schema: db.Schema}
+	require.NoError(t, migrations.Up(t.Context(), conn, options))
+	exec(t, conn, `DELETE FROM `+db.Schema+`.schema_version`)
+	_, err := migrations.Status(t.Context(), conn, options)
+	require.ErrorContains(t, err, "pg_dump --schema-only")
+	require.ErrorContains(t, migrations.Up(t.Context(), conn, options), "drop it and migrate again")
+	exec(t, conn, `DROP SCHEMA `+db.Schema+` CASCADE`)
+	require.NoError(t, migrations.Up(t.Context(), conn, options))
+}
