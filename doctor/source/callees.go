@@ -5,13 +5,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/oncebox/oncebox/doctor"
 	"github.com/oncebox/oncebox/internal/design/syntax"
 )
 
 // program follows handlers into the functions that they call, which may be in other packages.
 type program struct {
 	*syntax.Program
-	find finder
+	find func(doctor.Rule) finder
 	// joins is that of a [folder].
 	joins bool
 	seen  map[ast.Node]int
@@ -23,8 +24,8 @@ func (f file) claimsInTransaction(node ast.Node) bool {
 	return isFile && f.hasService() || f.Called(node, oncebox+"/consumer") == "New"
 }
 
-// poolBelowHandlers finds the uses of a pool in all that handlers call.
-func poolBelowHandlers(read *syntax.Program, joins bool, find finder) {
+// belowHandlers finds pools, locks and caches in all that handlers call.
+func belowHandlers(read *syntax.Program, joins bool, find func(doctor.Rule) finder) {
 	p := program{Program: read, find: find, joins: joins, seen: make(map[ast.Node]int)}
 	for _, in := range read.Packages {
 		for _, f := range in.Files {
@@ -66,6 +67,8 @@ func (p program) follow(function syntax.Function) {
 		return
 	}
 	syntax.Each(function.Body(), func(node ast.Node) {
+		p.findLocks(node, function)
+		p.findCache(node, function)
 		call, is := node.(*ast.CallExpr)
 		if !is {
 			return
@@ -75,7 +78,7 @@ func (p program) follow(function syntax.Function) {
 			p.follow(one)
 		}
 		if names := chain(call); len(called) == 0 && p.usesPool(call, function.In) {
-			p.find(call, "%s, in a handler or a function that it calls", strings.Join(names[max(0, len(names)-2):], "."))
+			p.find(poolRule)(call, "%s, in a handler or a function that it calls", strings.Join(names[max(0, len(names)-2):], "."))
 		}
 	})
 }

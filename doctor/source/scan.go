@@ -12,7 +12,7 @@ import (
 	"github.com/oncebox/oncebox/internal/design/syntax"
 )
 
-// check is a rule and the function that detects it in a folder.
+// check is a rule and the function that detects it in a folder, which is nil if that takes the whole program.
 type check struct {
 	doctor.Rule
 	look func(in folder, find finder)
@@ -63,7 +63,7 @@ func Scan(folders ...string) ([]doctor.Finding, error) {
 	}
 	if claims {
 		read, _ := syntax.Load(folders...) // the same files have failed above
-		poolBelowHandlers(read, joins, record(&findings, poolRule, read.Positions))
+		belowHandlers(read, joins, func(rule doctor.Rule) finder { return record(&findings, rule, read.Positions) })
 	}
 	rules := Rules()
 	place := func(of doctor.Finding) int {
@@ -78,7 +78,9 @@ func Scan(folders ...string) ([]doctor.Finding, error) {
 
 func (in folder) examine() (findings []doctor.Finding) {
 	for _, one := range checks() {
-		one.look(in, record(&findings, one.Rule, in.Positions))
+		if one.look != nil {
+			one.look(in, record(&findings, one.Rule, in.Positions))
+		}
 	}
 	return findings
 }
