@@ -212,6 +212,7 @@ func newCore(st *roles.Store, config Config) *core {
 		config.OnEvent(context.Background(), Event{Consumer: config.Name})
 	}
 	c := &core{roles: st, config: config, identify: config.identify}
+	c.loops.topics = make(map[string]func())
 	c.loops.doubt.Store(int32(max(leastDoubt, min(config.Concurrency, math.MaxInt32))))
 	if key, ok := config.Key.(decoded.Keyer); ok {
 		c.typed = true

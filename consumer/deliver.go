@@ -5,10 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
-	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -16,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/text/mask"
 )
 
@@ -52,6 +49,9 @@ type Delivery struct {
 //   - in observe mode, which returns the error of handle, or of its COMMIT, as if oncebox were absent.
 //
 // After an error, leave the loop or have the broker redeliver the message. On Kafka, the commit of a later record would skip it.
+//
+// Before the first message of a topic, it warns if the consumer's name, key or kind has changed, which delays that message by 2 s at most.
+// It logs an error if handle has not ended 5 s after twice HandlerTimeout, and goes on waiting.
 func (c *Consumer) Deliver(ctx context.Context, delivery Delivery, handle func(ctx context.Context) error) error {
 	return c.deliver(ctx, delivery, handle, c.wrap)
 }
@@ -67,21 +67,26 @@ func (c *core) deliver(ctx context.Context, d Delivery, handle func(context.Cont
 		return fmt.Errorf("consumer %s: deliver: %w", c.config.Name, err)
 	}
 	c.shared.CheckSetup()
-	c.loops.note(d.Topic)
 	original := flow.MessageOf(d.ID, d.OrderingKey, d.Payload, d.Metadata)
 	var own error
-	handler := recoverer(func(msg *message.Message) ([]*message.Message, error) { return nil, handle(msg.Context()) })
+	watch := hangWatch{of: c, topic: d.Topic}
+	handler := recoverer(func(msg *message.Message) ([]*message.Message, error) {
+		watch.start(ctx)
+		return nil, handle(msg.Context())
+	})
 	protected := recoverer(wrap(nil, dispatch{}, func(msg *message.Message) ([]*message.Message, error) {
 		_, own = handler(msg)
 		return nil, own
 	}))
 	for ctx.Err() == nil {
+		c.meet(ctx, d.Topic)
 		msg := original.Copy()
 		msg.SetContext(ctx)
 		delay, said := WithNackDelay(msg), arrive(msg)
 		said.topic, said.Stamp, said.Doubt = d.Topic, d.Sent, &c.loops.doubt
 		_, err := protected(msg)
-		if err == nil {
+		if watch.stop(); err == nil {
+			c.loops.acked.Store(true)
 			return nil
 		}
 		if msg.Nack(); own != nil && c.observes() {
@@ -98,6 +103,27 @@ func (c *core) deliver(ctx context.Context, d Delivery, handle func(context.Cont
 	return fmt.Errorf("consumer %s: deliver: %w", c.config.Name, ctx.Err())
 }
 
+// hangWatch logs a run of a handler that is not over, with its COMMIT or rollback, when a service would give it up.
+type hangWatch struct {
+	of    *core
+	topic string
+	timer *time.Timer
+}
+
+func (w *hangWatch) start(ctx context.Context) {
+	w.stop()
+	w.timer = time.AfterFunc(feedback.HangsAfter(w.of.config.HandlerTimeout), func() {
+		w.of.shared.LogFault(ctx, slog.LevelError, "Handler hangs, or the end of its transaction does; Deliver waits for it", "topic", w.topic,
+			"timeout", w.of.config.HandlerTimeout.String(), "next", "look in a dump of the goroutines for a call that ignores its context, then restart the process")
+	})
+}
+
+func (w *hangWatch) stop() {
+	if w.timer != nil {
+		w.timer.Stop()
+	}
+}
+
 func (c *core) checkDelivery(d Delivery) error {
 	if _, onlyCalls := c.config.Key.(noMessages); onlyCalls {
 		return errors.New("Key: is NoMessages; give one that reads the message, such as JSONFields")
@@ -106,40 +132,4 @@ func (c *core) checkDelivery(d Delivery) error {
 		return errors.New("Topic: missing; a dead letter could not be redriven without it")
 	}
 	return nil
-}
-
-// loops is what a consumer knows of the loops that call Deliver.
-type loops struct {
-	// doubt counts down the first messages of the process. No client tells which were running when the last one died.
-	doubt atomic.Int32
-
-	mu     sync.Mutex
-	topics []string
-}
-
-const (
-	// leastDoubt covers a loop for each of many partitions.
-	leastDoubt = 64
-	// mostTopics bounds a report, since each entity may have a subject of its own. anyTopic stands for the rest.
-	mostTopics, anyTopic = 20, "*"
-)
-
-func (l *loops) note(topic string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	switch {
-	case len(l.topics) > mostTopics, slices.Contains(l.topics, topic):
-	case len(l.topics) == mostTopics:
-		l.topics = append(l.topics, anyTopic)
-	default:
-		l.topics = append(l.topics, topic)
-	}
-}
-
-// topics returns those of all messages so far, one on each line.
-func (c *core) topics() string {
-	all := strings.FieldsFunc(c.places.Topics(), func(r rune) bool { return r == '\n' })
-	c.loops.mu.Lock()
-	defer c.loops.mu.Unlock()
-	return strings.Join(slices.Compact(slices.Sorted(slices.Values(append(all, c.loops.topics...)))), "\n")
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/msgtype/decoded"
 	"github.com/oncebox/oncebox/internal/unavailable"
 )
@@ -50,7 +51,7 @@ func KeyOf(id func(payload []byte, metadata map[string]string) (string, error)) 
 	if id == nil {
 		return keyer{fault: errors.New("KeyOf: function is nil")}
 	}
-	return keyer{KeyFunc: func(msg *message.Message) (dedup.Key, error) {
+	return keyer{made: "KeyOf(" + contract.Unseen + ")", KeyFunc: func(msg *message.Message) (dedup.Key, error) {
 		found, err := id(msg.Payload, msg.Metadata)
 		if err == nil && found == "" {
 			err = ErrNoKey
@@ -92,6 +93,21 @@ type keyer struct {
 	KeyFunc
 	fault error
 	timed bool // its keys may have a stable time
+	made  string
+}
+
+// HowMade is for [contract.KeyText]. Invariant: stores hold these texts, so they never change.
+func (k keyer) HowMade() string { return k.made }
+
+// call returns the text of a constructor's call.
+func call[T any](name string, arguments ...T) string {
+	texts := make([]string, len(arguments))
+	for i, one := range arguments {
+		if texts[i] = contract.KeyText(one); reflect.TypeFor[T]() == reflect.TypeFor[string]() {
+			texts[i] = fmt.Sprintf("%q", any(one))
+		}
+	}
+	return name + "(" + strings.Join(texts, ", ") + ")"
 }
 
 func (k keyer) check() error { return k.fault }
@@ -149,7 +165,7 @@ func Sure(key Keyer) Keyer {
 	if key == nil {
 		return keyer{fault: faultOf(key)}
 	}
-	return madeOf([]Keyer{key}, keyer{key.Key, beyondNames(faultOf(key)), timed(key)})
+	return madeOf([]Keyer{key}, keyer{key.Key, beyondNames(faultOf(key)), timed(key), contract.KeyText(key)})
 }
 
 // beyondNames returns the faults that are no [suspectName].
@@ -177,13 +193,13 @@ func Metadata(name string) Keyer {
 			return dedup.Key{}, fmt.Errorf("metadata %q: %w", name, ErrNoKey)
 		}
 		return dedup.Key{Scope: dedup.Global, ID: id}, nil
-	}, fault, false}
+	}, fault, false, call("Metadata", name)}
 }
 
 // MessageUUID uses the message's Watermill UUID as the key. That identifies a publication, not the intent: a producer
 // that publishes twice creates two UUIDs. A message that Watermill did not publish may have none, which is an error.
 func MessageUUID() Keyer {
-	return keyer{KeyFunc: func(msg *message.Message) (dedup.Key, error) {
+	return keyer{made: "MessageUUID()", KeyFunc: func(msg *message.Message) (dedup.Key, error) {
 		if msg.UUID == "" {
 			return dedup.Key{}, fmt.Errorf("message UUID: %w", ErrNoKey)
 		}
@@ -214,7 +230,7 @@ func FirstOf(keyers ...Keyer) Keyer {
 			}
 		}
 		return dedup.Key{}, fmt.Errorf("none of %d keys: %w", len(keyers), ErrNoKey)
-	}, faultOfAll(keyers), timed(keyers...)})
+	}, faultOfAll(keyers), timed(keyers...), call("FirstOf", keyers...)})
 }
 
 // Join combines several keys, which must all be present and in the same scope. The encoding includes each
@@ -241,7 +257,7 @@ func Join(keyers ...Keyer) Keyer {
 		}
 		joined.ID = dedup.JoinParts(parts...)
 		return joined, nil
-	}, faultOfAll(keyers), timed(keyers...)})
+	}, faultOfAll(keyers), timed(keyers...), call("Join", keyers...)})
 }
 
 // InScope places key in the scope given by the ID that scope extracts, such as a tenant or an account. It replaces the
@@ -261,7 +277,7 @@ func InScope(scope, key Keyer) Keyer {
 		found, err := key.Key(msg)
 		found.Scope = dedup.ScopeOf(within.ID)
 		return found, err
-	}, fault, timed(key)}}
+	}, fault, timed(key), call("InScope", scope, key)}}
 }
 
 // WithTime adds a stable time to key. at must return the same time for every message of an intent, such as an event's
@@ -284,7 +300,7 @@ func WithTime(key Keyer, at func(msg *message.Message) (time.Time, error)) Keyer
 			return dedup.Key{}, errors.New("stable time: is missing")
 		}
 		return found, nil
-	}, fault, true})
+	}, fault, true, call("WithTime", key)})
 }
 
 func faultOfAll(keyers []Keyer) error {
@@ -306,7 +322,7 @@ var attributePrefixes = []string{"ce-", "ce_", "cloudEvents:", "cloudEvents_"}
 // reads them from metadata (binary mode) or a JSON payload (structured mode). It ignores the event's time,
 // which may change when the event is resent.
 func CloudEvent() Keyer {
-	return keyer{KeyFunc: func(msg *message.Message) (dedup.Key, error) {
+	return keyer{made: "CloudEvent()", KeyFunc: func(msg *message.Message) (dedup.Key, error) {
 		source, id := eventAttribute(msg, "source"), eventAttribute(msg, "id")
 		if source == "" && id == "" && len(msg.Payload) > 0 && isStructured(msg) {
 			document, err := dedup.ParseJSONFields(msg.Payload, "source", "id")
@@ -387,7 +403,7 @@ func JSONFields(paths ...string) Keyer {
 			}
 		}
 		return dedup.Key{Scope: dedup.Global, ID: onePart(parts)}, nil
-	}, errors.Join(faults...), false}
+	}, errors.Join(faults...), false, call("JSONFields", paths...)}
 }
 
 // onePart leaves a single part as it is and joins several.
@@ -444,7 +460,7 @@ func PayloadDigest(scope string, window time.Duration, instant func(msg *message
 		sum := sha256.Sum256(msg.Payload)
 		number := at.UnixNano() / int64(window)
 		return dedup.Key{Scope: scope, ID: dedup.JoinParts(hex.EncodeToString(sum[:]), fmt.Sprint(number))}, nil
-	}, errors.Join(faults...), false}
+	}, errors.Join(faults...), false, call("PayloadDigest", scope, window.String())}
 }
 
 // BusinessKey decodes a JSON payload into T and uses the result of pick as the key. K may be a string, an
@@ -486,7 +502,7 @@ func BusinessKey[T any, K comparable](pick func(T) K) Keyer {
 			return dedup.Key{}, err
 		}
 		return dedup.Key{Scope: dedup.Global, ID: onePart(dedup.KeyParts(picked))}, nil
-	}, fault, false}
+	}, fault, false, "BusinessKey(" + contract.Unseen + ")"}
 }
 
 // Decoding into the user's type can make two intents look equal: a missing field becomes zero, and a number

@@ -67,6 +67,8 @@ type Deployment struct {
 	Stopped bool `json:"stopped,omitempty"`
 	// With names the other consumers of its service.
 	With []string `json:"with,omitempty"`
+	// OwnKey is the [KeyText] of the setting Key at its last start, or empty.
+	OwnKey string `json:"own_key,omitempty"`
 	// Pauses means that its processes follow pauses and rebuilds. Backlog is then what its broker has said at its last start.
 	Pauses  bool            `json:"pauses,omitempty"`
 	Backlog horizon.Backlog `json:"backlog,omitzero"`

@@ -24,12 +24,14 @@ const (
 	ByMarshaler = "each type"
 )
 
+const ownSource = "a Key of its own"
+
 // source says where its keys come from.
 func (t Terms) source() string {
 	keys := slices.Collect(maps.Values(t.Keys))
 	switch {
 	case len(keys) == 0, slices.Contains(keys, OwnKey), slices.Contains(keys, OwnKey+ByTenant):
-		return "a Key of its own"
+		return ownSource
 	case slices.Contains(keys, CQRSKey):
 		return "the types of a cqrs processor"
 	}

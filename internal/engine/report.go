@@ -182,6 +182,11 @@ func (c *Core) sendReport(ctx context.Context, settings store.Settings, asOf, ti
 	return nil
 }
 
+// HasSent reports whether a report is from this very consumer, and so tells nothing of earlier ones.
+func (c *Core) HasSent(one store.Reported) bool {
+	return one.Process == process() && one.Consumer.Name == c.config.Name && one.Clock.After(c.reports.since)
+}
+
 // lower sets least to value if value is smaller; 0 means unset.
 func lower(least *atomic.Int64, value int64) {
 	for seen := least.Load(); value != 0 && (seen == 0 || value < seen); seen = least.Load() {

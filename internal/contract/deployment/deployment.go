@@ -55,6 +55,8 @@ type Consumer struct {
 	// Terms are what it signs, and Leaves the Go types in their shapes. Check may change the terms.
 	Terms  contract.Terms
 	Leaves payload.Leaves
+	// OwnKey is the [contract.KeyText] of its setting Key.
+	OwnKey string
 	// Dispatcher is nil unless it has typed handlers of the service's.
 	Dispatcher *msgtype.Dispatcher
 	// Reading, KeysMayChange and Beside are as in oncebox.Settings.

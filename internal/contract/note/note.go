@@ -39,6 +39,8 @@ const (
 	Outset = " outset "
 	// Standing is followed by a consumer's name, and says where that consumer stands; see package standing.
 	Standing = " standing "
+	// Loop is followed by a consumer's name, and says how that consumer has run with Deliver; see package contract.
+	Loop = " loop "
 )
 
 // subjects name the records in the error of a read.

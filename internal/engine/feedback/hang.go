@@ -1,13 +1,21 @@
 package feedback
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 // hangMargin keeps a pause of the process from looking like a hang, if the timeout is short.
 const hangMargin = 5 * time.Second
 
-// Runs says that a handler has begun under a claim. After twice its timeout, its transaction or its lease is over.
+// HangsAfter is how long a handler may run until it counts as hung. After twice its timeout, its transaction or its lease is over.
+func HangsAfter(timeout time.Duration) time.Duration {
+	return 2*min(timeout, math.MaxInt64/4) + hangMargin
+}
+
+// Runs says that a handler has begun under a claim.
 func (n *Note) Runs(since time.Time, timeout time.Duration) {
-	at := since.Add(timeout).Add(timeout).Add(hangMargin)
+	at := since.Add(HangsAfter(timeout))
 	n.hangsAt.Store(&at)
 }
 

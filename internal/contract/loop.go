@@ -1,0 +1,88 @@
+package contract
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Loop is what a consumer of Deliver leaves for its later deployments. It is a record beside the contracts: a loop gives no signs of life,
+// and must not pass for a service.
+type Loop struct {
+	// Last is the way of its last start, at that time of the store. Topics has the last way for each of its first [MostTopics].
+	Last   Way            `json:"last"`
+	At     time.Time      `json:"at"`
+	Topics map[string]Way `json:"topics"`
+}
+
+// Way is what the claims of a loop depend on.
+type Way struct {
+	// Key is from [KeyText].
+	Key    string `json:"key,omitempty"`
+	Leased bool   `json:"leased,omitempty"`
+}
+
+const (
+	// MostTopics bounds a report and a [Loop], since each entity may have a subject of its own. AnyTopic stands for the rest.
+	MostTopics, AnyTopic = 20, "*"
+	// Unseen stands in a [KeyText] for a function of the program.
+	Unseen = "func"
+)
+
+// KeyText says how a consumer.Keyer was made, as in JSONFields("id"). It is empty for nil.
+func KeyText(key any) string {
+	if made, is := key.(interface{ HowMade() string }); is {
+		return made.HowMade()
+	} else if key == nil {
+		return ""
+	}
+	return "KeyFunc(" + Unseen + ")"
+}
+
+// Covers reports whether a topic is among those of a consumer. If they are too many to list, it is enough that only its last word differs.
+func Covers(topics []string, topic string) bool {
+	stem := func(of string) string { return of[:max(0, strings.LastIndexAny(of, "./:-_"))] }
+	return slices.Contains(topics, topic) || slices.Contains(topics, AnyTopic) &&
+		slices.ContainsFunc(topics, func(one string) bool { return one != AnyTopic && stem(one) == stem(topic) })
+}
+
+// Start records that a loop reads a topic.
+func (l *Loop) Start(topic string, way Way, now time.Time) {
+	if l.Topics == nil {
+		l.Topics = make(map[string]Way)
+	}
+	if _, has := l.Topics[topic]; !has && len(l.Topics) >= MostTopics {
+		topic = AnyTopic
+	}
+	l.Last, l.At, l.Topics[topic] = way, now, way
+}
+
+// LastWay returns how the consumer has last read a topic, as a service or as that loop. It is zero if neither is known.
+func (c *Contract) LastWay(l Loop, topic string) (way Way, byLoop bool) {
+	service := c.latest(func(t Terms) bool { return !t.Reported })
+	switch {
+	case service == nil || l.At.After(service.Seen):
+		return cmp.Or(l.Topics[topic], l.Last), !l.At.IsZero()
+	case service.source() != ownSource:
+		return Way{"made from " + service.source(), service.Leased}, false
+	}
+	return Way{service.OwnKey, service.Leased}, false
+}
+
+// KeyChange describes the change to another [KeyText], or is empty if none can be seen.
+func (w Way) KeyChange(now string) string {
+	if !differ(w.Key, now) {
+		return ""
+	}
+	return fmt.Sprintf("its key was %s, and now is %s", w.Key, now)
+}
+
+// CompareLoop holds the Key of a service against that of the loop which it replaces. A function may well give the former keys.
+func (c *Contract) CompareLoop(v *Verdict, now Start, key string, l Loop) {
+	if was, byLoop := c.LastWay(l, now.Topic); byLoop && now.Topic != "" && differ(was.Key, key) {
+		v.object(now.Accepts || c.Find(now.Terms) >= 0 || strings.Contains(was.Key+key, "("+Unseen+")"),
+			"has run with Deliver, and %s. If the keys differ, earlier messages are handled again if they return: Configure the Key that it had", was.KeyChange(key))
+	}
+}
