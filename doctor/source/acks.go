@@ -74,7 +74,7 @@ var acks = []string{"Ack", "AckSync", "DoubleAck", "MarkMessage", "MarkOffset", 
 // acksBeforeDeliver looks at the statements of one block. An ack in a branch is for a message that the loop leaves out.
 func acksBeforeDeliver(f file, node ast.Node, find finder) {
 	block, is := node.(*ast.BlockStmt)
-	if !is || !f.Imported(ofConsumer) && !f.Imported(oncebox+"/broker/loop") {
+	if !is || !f.Imported(ofConsumer) {
 		return
 	}
 	var early ast.Node

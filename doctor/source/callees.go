@@ -2,6 +2,8 @@ package source
 
 import (
 	"go/ast"
+	"go/types"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -84,8 +86,9 @@ func (p program) follow(function syntax.Function) {
 }
 
 // usesPool reports whether a chain of calls reaches the database through something that can only be a pool.
-func (p program) usesPool(call ast.Expr, in *syntax.Frame) bool {
+func (p program) usesPool(whole *ast.CallExpr, in *syntax.Frame) bool {
 	var methods []string
+	call, ofPgx := ast.Expr(whole), len(whole.Args) > 0 && isContext.MatchString(types.ExprString(whole.Args[0]))
 	for {
 		switch part := call.(type) {
 		case *ast.CallExpr:
@@ -93,7 +96,7 @@ func (p program) usesPool(call ast.Expr, in *syntax.Frame) bool {
 		case *ast.SelectorExpr:
 			methods, call = slices.Insert(methods, 0, part.Sel.Name), part.X
 			on := syntax.Value{Expr: call, In: in}
-			if slices.ContainsFunc(clients, func(one client) bool { return one.reaches(methods, p.joins) && p.isPool(on, one) }) {
+			if slices.ContainsFunc(clients, func(one client) bool { return one.reaches(methods, p.joins) && p.isPool(on, one, ofPgx) }) {
 				return true
 			}
 		default:
@@ -102,7 +105,10 @@ func (p program) usesPool(call ast.Expr, in *syntax.Frame) bool {
 	}
 }
 
-func (p program) isPool(of syntax.Value, by client) bool {
+// isContext tells Exec(ctx, …) of pgx from Exec(query) of database/sql. Both stores have a method Joined.
+var isContext = regexp.MustCompile(`(?i)^(\w*ctx|[\w.]*context(\.\w+)?\(.*\))$`)
+
+func (p program) isPool(of syntax.Value, by client, ofPgx bool) bool {
 	declared := func(named ast.Expr) bool {
 		from, name := p.Kind(named)
 		return !by.either && from == by.module && name == by.kind
@@ -114,7 +120,7 @@ func (p program) isPool(of syntax.Value, by client) bool {
 			return !declared(one.Expr)
 		}
 		if syntax.Method(call) == "Joined" && len(call.Args) == 0 && p.joins {
-			return by.module != "database/sql"
+			return by.module != "database/sql" || ofPgx
 		}
 		from, name := p.Outside(call.Fun)
 		return from != by.module || !slices.Contains(by.opens, name) || by.either && p.seen[p.Around(call)] > 0 // opened on the transaction

@@ -100,3 +100,34 @@ func run(ctx context.Context, pool *sql.DB, st *postgres.SQLStore) {
 		require.Equal(t, want, found)
 	}
 }
+
+func TestScan_TakesTheHandleOfAPgxStoreForNoPool(t *testing.T) {
+	t.Parallel()
+	const program = `package main
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/store/postgres"
+)
+
+func run(ctx context.Context, pool *pgxpool.Pool, st *postgres.Store) {
+	db := st.Joined()
+	billing, _ := consumer.New(st, consumer.Config{})
+	_ = billing.Deliver(ctx, consumer.Delivery{}, func(ctx context.Context) error {
+		db.Exec(ctx, "INSERT")
+		db.Begin(ctx)
+		pool.Exec(ctx, "UPDATE")
+		return nil
+	})
+}`
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(program), 0o600))
+	findings, err := source.Scan(dir)
+	require.NoError(t, err)
+	require.Len(t, findings, 1)
+	require.Equal(t, "main.go:18", filepath.Base(findings[0].Subject))
+}

@@ -3,7 +3,7 @@ package run
 import (
 	"context"
 
-	"github.com/oncebox/oncebox/broker/loop"
+	"github.com/oncebox/oncebox/consumer/loop"
 )
 
 func run(ctx context.Context, feed *loop.Broker, messages <-chan received) error {
