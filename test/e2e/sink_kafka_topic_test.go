@@ -82,7 +82,7 @@ func frame(from io.Reader) ([]byte, error) {
 func (m meddler) meddle(request []byte) []byte {
 	asked := kmsg.RequestForKey(int16(binary.BigEndian.Uint16(request[4:])))
 	switch asked.(type) {
-	case *kmsg.CreateTopicsRequest, *kmsg.ProduceRequest, *kmsg.FetchRequest, *kmsg.OffsetCommitRequest:
+	case *kmsg.CreateTopicsRequest, *kmsg.ProduceRequest, *kmsg.FetchRequest, *kmsg.OffsetCommitRequest, *kmsg.ListOffsetsRequest:
 	default:
 		return nil
 	}
