@@ -17,7 +17,9 @@ var poolRule = doctor.Rule{
 	Remedy: "Write through postgres.TxFrom (or SQLTxFrom), or pass the context to a handle of SQLStore.Joined; postgres.GuardPool catches this mistake in tests. Leased and unprotected handlers may use the pool: ignore this for them",
 }
 
-func handlerChecks() []check { return []check{{poolRule, poolInHandler}, {Rule: lockRule}, {Rule: cacheRule}} }
+func handlerChecks() []check {
+	return []check{{poolRule, poolInHandler}, {Rule: lockRule}, {Rule: cacheRule}}
+}
 
 // takesMessage reports whether a function has a message of Watermill as a parameter.
 func (f file) takesMessage(function *ast.FuncType) bool {

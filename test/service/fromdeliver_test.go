@@ -76,7 +76,9 @@ func TestDeliver_ThatHasOnlyObservedBindsNoService(t *testing.T) {
 	b.delivers(consumer.Config{Key: consumer.JSONFields("order_id"), Mode: dedup.Observe}, false, "o1")
 	var known atomic.Bool
 	s := b.deploy(billsOrders, keyed(consumer.JSONFields("order_id")), configured(func(c *oncebox.Settings) {
-		c.Mode, c.OnEvent = dedup.Observe, func(_ context.Context, event consumer.Event) { known.CompareAndSwap(false, event.Verdict == dedup.Replay) }
+		c.Mode, c.OnEvent = dedup.Observe, func(_ context.Context, event consumer.Event) {
+			known.CompareAndSwap(false, event.Verdict == dedup.Replay)
+		}
 	}))
 	send(s, "orders", OrderPlaced{"o1", 1})
 	b.until("the observing service has found the loop's claim", known.Load)
