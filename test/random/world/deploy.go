@@ -66,7 +66,7 @@ func (w *world) deploy(s step) {
 		w.ledger.endHolding()
 	}
 	for _, r := range w.readers(w.program) {
-		if s.HasAny("lanes", "hold") && w.homes[r.service] == db && !w.isLoop(r) {
+		if s.HasAny("lanes", "hold") && w.homes[r.service] == db && !w.readsItself(r) {
 			w.site.PrepareLanes(r.name, r.topic)
 		}
 	}
@@ -90,8 +90,11 @@ func (w *world) change(flag *bool) (changed bool) {
 	return true
 }
 
-// addMailer adds a consumer that starts now.
+// addMailer adds a consumer that starts now. A service that loops feed refuses that, as it does a rebuild.
 func (w *world) addMailer(step) {
+	if w.setup.Has("fed") {
+		return
+	}
 	if !w.program.mailer {
 		w.pass(time.Millisecond) // so that the time tells earlier messages from later ones
 		w.program.mailerSince = time.Now()
@@ -102,7 +105,7 @@ func (w *world) addMailer(step) {
 }
 
 func (w *world) rebuild(step) {
-	if w.change(&w.program.rebuilt) {
+	if !w.setup.Has("fed") && w.change(&w.program.rebuilt) {
 		w.ledger.beginRebuild(w.isDeleted)
 	}
 }

@@ -8,7 +8,7 @@
 //	verbs.go      every verb with its words, and how a story is drawn: start here
 //	world.go      plays a story: time, outages, and the end at which all is mended
 //	process.go    starts, stops and kills the processes of a database
-//	program.go    the mall's services. deploy.go changes them. loops.go has the consumers that call Deliver
+//	program.go    the mall's services. deploy.go changes them. loops.go has the program's own loops
 //	producers.go  what comes from outside. bank.go is the payment provider
 //	operator.go   follows `oncebox stuck`. payments.go and restore.go have the longer procedures
 //	ledger.go     what is owed, by the story alone. judge.go compares that with the books, the bank and the broker

@@ -4,7 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/loop"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/jobs"
@@ -12,28 +14,57 @@ import (
 	"github.com/oncebox/oncebox/test/random/world/site"
 )
 
-// isLoop reports whether a consumer is written as docs/existing.md says. It can't be paused, and the operator rewinds it after a restore.
+// isLoop reports whether a consumer is called by its own Deliver, without a service. It can't be paused.
 func (w *world) isLoop(r reader) bool {
 	return w.setup.Has("loops") && (r.name == "auditing" || r.name == "paying")
+}
+
+// readsItself reports whether the program's own client reads for a consumer. The operator then rewinds it after a restore.
+func (w *world) readsItself(r reader) bool { return w.isLoop(r) || w.setup.Has("fed") }
+
+// connectFeed gives a process the broker of docs/existing.md, if the site asks for it. The site's own broker only lends its sink.
+func (w *world) connectFeed(p *process) (disconnect func()) {
+	if !w.setup.Has("fed") {
+		return func() {}
+	}
+	connection, err := p.link.Broker().Connect(context.Background(), broker.Service{Logger: w.logger()})
+	check(err)
+	sink, err := connection.Sink(context.Background())
+	check(err)
+	p.feed = &loop.Broker{Horizon: consumer.DefaultRetention - 24*time.Hour, Sink: sink} // as on a broker that deletes nothing
+	return func() { _ = connection.Close() }
+}
+
+// feed is a loop of docs/existing.md.
+func (s service[Tx]) feed(ctx context.Context, r reader) error {
+	s.read(ctx, r, func(delivery consumer.Delivery) error { return s.process.feed.Deliver(ctx, r.name, delivery) })
+	return nil
+}
+
+// read connects again after each error, as a process would that is started again.
+func (s service[Tx]) read(ctx context.Context, r reader, deliver func(consumer.Delivery) error) {
+	for ctx.Err() == nil {
+		s.process.link.Loop(ctx, r.name, r.topic, func(m site.Message) error {
+			return deliver(consumer.Delivery{Topic: r.topic, ID: m.ID, Payload: m.Payload, Metadata: m.Metadata, Sent: m.At})
+		})
+		deadline.Sleep(ctx, time.Second)
+	}
 }
 
 type deliverer interface {
 	Deliver(ctx context.Context, delivery consumer.Delivery, handle func(context.Context) error) error
 }
 
-// loop connects again after each error, as a process would that is started again.
 func (s service[Tx]) loop(ctx context.Context, r reader) error {
 	made := s.auditing
 	if r.name == "paying" {
 		made = s.paying
 	}
 	once, handle, err := made(consumer.Config{Name: r.name, Logger: s.world.logger()})
-	for err == nil && ctx.Err() == nil {
-		s.process.link.Loop(ctx, r.name, r.topic, func(m site.Message) error {
-			delivery := consumer.Delivery{Topic: r.topic, ID: m.ID, Payload: m.Payload, Metadata: m.Metadata, Sent: m.At}
-			return once.Deliver(ctx, delivery, func(ctx context.Context) error { return handle(ctx, idIn(m.Payload)) })
+	if err == nil {
+		s.read(ctx, r, func(delivery consumer.Delivery) error {
+			return once.Deliver(ctx, delivery, func(ctx context.Context) error { return handle(ctx, idIn(delivery.Payload)) })
 		})
-		deadline.Sleep(ctx, time.Second)
 	}
 	return err
 }

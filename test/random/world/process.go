@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/consumer/loop"
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/store/memory"
 	"github.com/oncebox/oncebox/test/random/world/site"
@@ -16,6 +17,7 @@ import (
 
 // process runs all parts of the program that are at home in one database.
 type process struct {
+	feed    *loop.Broker // nil unless the site has the word "fed"
 	link    site.Link
 	program program
 	// doors has the endpoints and the webhook, by the verbs that call them.
@@ -60,6 +62,7 @@ func (w *world) tryLaunch(db *database) (refusal error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{link: w.site.Link(db.number), program: w.program, cancel: cancel, started: make(chan struct{}), ended: make(chan struct{})}
 	p.doors, db.processes = make(map[string]http.Handler), append(db.processes, p)
+	disconnect := w.connectFeed(p)
 	var run func(context.Context) error
 	switch on := p.link.Database().(type) {
 	case oncebox.Database[*memory.Tx]:
@@ -70,6 +73,7 @@ func (w *world) tryLaunch(db *database) (refusal error) {
 	go func() {
 		defer close(p.ended)
 		defer p.link.Close()
+		defer disconnect()
 		p.err = run(ctx)
 	}()
 	go func() {

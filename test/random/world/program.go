@@ -139,8 +139,12 @@ type service[Tx any] struct {
 }
 
 func newService[Tx any](w *world, db *database, p *process, on oncebox.Database[Tx]) service[Tx] {
+	from := p.link.Broker()
+	if p.feed != nil {
+		from = p.feed
+	}
 	s := service[Tx]{world: w, process: p, Service: oncebox.New(on, oncebox.Config{
-		Broker: p.link.Broker(), Migrate: true, NoSignals: true, NoMetrics: true, Logger: w.logger().With("database", db.number),
+		Broker: from, Migrate: true, NoSignals: true, NoMetrics: true, Logger: w.logger().With("database", db.number),
 	})}
 	s.describe()
 	for _, one := range w.readers(p.program) {
@@ -151,6 +155,9 @@ func newService[Tx any](w *world, db *database, p *process, on oncebox.Database[
 		default:
 			s.subscribe(one)
 			s.Configure(func(c *oncebox.Settings) { p.program.configure(c, one, db.number) }, one.name)
+			if p.feed != nil {
+				s.Go(func(ctx context.Context) error { return s.feed(ctx, one) })
+			}
 		}
 	}
 	if db == w.homes["shop"] && w.shopPays("buy") {

@@ -75,7 +75,7 @@ func (w *world) restore(s step) {
 		if w.homes[r.service] != db {
 			continue
 		}
-		if s.Has("oldest") || w.isLoop(r) {
+		if s.Has("oldest") || w.readsItself(r) {
 			w.site.Rewind(r.name, r.topic, time.Time{})
 		}
 		if w.ledger.isPaused(r.name) { // as the command says

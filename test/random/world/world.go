@@ -14,7 +14,7 @@ import (
 
 const (
 	day = 24 * time.Hour
-	// brokerKeeps is how long the broker keeps a message, unless the site has the word "forever" or "loops".
+	// brokerKeeps is how long the broker keeps a message, unless the site has the word "forever", "loops" or "fed".
 	brokerKeeps = 7 * day
 	// moment is the time between two steps. It is too short for a poll, so steps overlap with what they have caused.
 	moment = 300 * time.Millisecond
@@ -102,7 +102,7 @@ func (w *world) close() {
 
 // keeps returns how long the broker keeps a message, or zero for ever.
 func (w *world) keeps() time.Duration {
-	if w.setup.HasAny("forever", "loops") {
+	if w.setup.HasAny("forever", "loops", "fed") {
 		return 0
 	}
 	return brokerKeeps

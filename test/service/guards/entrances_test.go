@@ -32,12 +32,14 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/consumertest"
 	"github.com/oncebox/oncebox/consumer/httpguard"
+	"github.com/oncebox/oncebox/consumer/loop"
 	subscriber "github.com/oncebox/oncebox/consumer/sqlqueue"
 	"github.com/oncebox/oncebox/consumer/sqs"
 	"github.com/oncebox/oncebox/consumer/webhook"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/jobs"
+	sink "github.com/oncebox/oncebox/outbox/sink/watermill"
 	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/kit/brokers/lambdatest"
 	"github.com/oncebox/oncebox/test/kit/brokers/sqstest"
@@ -83,6 +85,8 @@ var entrances = []*entrance{
 		brake:    "its subscriber is the program's own, which repeats one message until it is settled",
 		contract: "TestEvents_RefuseADeploymentThatWouldForgetItsClaims",
 	}},
+	{name: "a loop in front", covers: "consumer/loop", broker: ownLoop, add: feeding, send: publishing},
+	{name: "a loop in front, without deferral", broker: ownLoop, add: feeding, send: publishing, noDefer: true},
 	{name: "a client's own loop", broker: channels, add: looping, send: publishing, except: map[guard]string{
 		brake:    "it retries one message until that is settled",
 		contract: "TestDeliver_ReportsItsTopics",
@@ -143,6 +147,47 @@ func channels(t *testing.T) broker.Broker {
 	all := gochannel.NewGoChannel(gochannel.Config{Persistent: true, BlockPublishUntilSubscriberAck: true}, nil)
 	t.Cleanup(func() { _ = all.Close() })
 	return pubsub.Broker{Publisher: all, Horizon: time.Hour, Subscriber: func(string) (message.Subscriber, error) { return lasting{all}, nil }}
+}
+
+// fed is a loop's broker, with the channels that its client reads and its sink writes.
+type fed struct {
+	*loop.Broker
+	client *gochannel.GoChannel
+}
+
+func ownLoop(t *testing.T) broker.Broker {
+	client := gochannel.NewGoChannel(gochannel.Config{Persistent: true}, nil)
+	t.Cleanup(func() { _ = client.Close() })
+	to, err := sink.New(client, sink.Config{})
+	require.NoError(t, err)
+	return fed{&loop.Broker{Horizon: time.Hour, Sink: to}, client}
+}
+
+// feeding has a client that calls from a goroutine for each message.
+func feeding(b *bed) {
+	handling(b)
+	from := b.on.(fed)
+	for name, topic := range map[string]string{b.consumer: b.orders, "paying_" + b.consumer: b.invoices} {
+		if name != b.consumer && !b.pays {
+			continue
+		}
+		b.s.Go(func(ctx context.Context) error {
+			messages, err := from.client.Subscribe(ctx, topic)
+			if err != nil {
+				return err
+			}
+			var calls sync.WaitGroup
+			for m := range messages {
+				m.Ack() // or the next would not come; each subscription gets all messages again
+				calls.Go(func() {
+					err := from.Deliver(ctx, name, consumer.Delivery{ID: m.UUID, Payload: m.Payload, Metadata: m.Metadata})
+					assert.True(b.t, err == nil || ctx.Err() != nil, "%v", err)
+				})
+			}
+			calls.Wait()
+			return nil
+		})
+	}
 }
 
 // mapping calls a function with the messages of its queues, and on a schedule.
