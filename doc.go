@@ -65,7 +65,8 @@
 //     [github.com/oncebox/oncebox/store] is what a store implements
 //   - [github.com/oncebox/oncebox/shards]: one program for many databases
 //
-// [github.com/oncebox/oncebox/broker] lists the brokers, and [github.com/oncebox/oncebox/consumer/consumertest] tests a
+// [github.com/oncebox/oncebox/broker] lists the brokers, [github.com/oncebox/oncebox/consumer/loop] is for a program
+// that reads its broker itself, and [github.com/oncebox/oncebox/consumer/consumertest] tests a
 // service's handlers under crashes and redeliveries.
 //
 // [manual]: https://github.com/oncebox/oncebox/blob/main/docs/README.md

@@ -16,7 +16,7 @@
 //   - [Metadata] or [JSONFields] finds the key. The key identifies the intent: the operation that a message asks for.
 //   - [JSONFingerprint] keeps a reused key from being mistaken for a duplicate.
 //   - [NewSweeper] deletes old claims. Without a sweeper, the tables keep growing.
-//   - [Consumer.Deliver] takes the place of the middleware in the loop of any other client; see docs/existing.md.
+//   - [Consumer.Deliver] takes the place of the middleware in the loop of any other client. Package loop gives such a loop a whole service.
 //   - [NewLeased] is for effects outside the database, and [Consumer.Do] for work that comes without a message.
 //
 // The examples of New, Middleware, Deliver, Do and NewSweeper run without a server. docs/router.md has the rules for routers.

@@ -30,21 +30,53 @@ type bed struct {
 	dsn, topic string
 	db         *sql.DB
 	broker     brokers.Broker
+	at         brokers.Addresses
 }
 
 func setup(t *testing.T, broker, tables string) *bed {
+	return setupAt(t, brokers.Environment(), broker, tables)
+}
+
+func onlyDatabase(t *testing.T, tables string) *bed {
 	b := &bed{t: t, dsn: pgtest.Empty(t), topic: "orders_" + strings.ToLower(rand.Text()[:10])}
 	var err error
 	b.db, err = sql.Open("pgx", b.dsn)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = b.db.Close() })
 	b.exec(tables)
-	b.broker, err = brokers.Open(t.Context(), broker, brokers.Environment())
+	return b
+}
+
+func setupAt(t *testing.T, at brokers.Addresses, broker, tables string) *bed {
+	b := onlyDatabase(t, tables)
+	var err error
+	b.at = at
+	b.broker, err = brokers.Open(t.Context(), broker, at)
 	require.NoError(t, err)
 	t.Cleanup(b.broker.Close)
-	require.NoError(t, b.broker.Make(t.Context(), b.topic))
-	t.Cleanup(func() { _ = b.broker.Remove(context.Background(), b.topic) })
+	b.alsoMake("")
 	return b
+}
+
+// alsoMake makes a topic whose name begins with that of the bed's.
+func (b *bed) alsoMake(suffix string) {
+	require.NoError(b.t, b.broker.Make(b.t.Context(), b.topic+suffix))
+	b.t.Cleanup(func() { _ = b.broker.Remove(context.Background(), b.topic+suffix) })
+}
+
+// meanwhile runs work until the test ends.
+func (b *bed) meanwhile(work func(context.Context) error) {
+	ended := make(chan error, 1)
+	go func() { ended <- work(b.t.Context()) }()
+	b.t.Cleanup(func() { require.NoError(b.t, <-ended) })
+}
+
+func (b *bed) published() {
+	b.t.Helper()
+	b.until("all events are published", func() bool {
+		state, err := b.store().State(b.t.Context())
+		return err == nil && state.Oldest() == 0
+	})
 }
 
 func (b *bed) exec(statement string) {

@@ -1,12 +1,14 @@
 package existing_test
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -14,6 +16,7 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+	confluent "github.com/confluentinc/confluent-kafka-go/v2/kafka"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -21,7 +24,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/loop"
 	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/outbox"
@@ -34,67 +39,56 @@ import (
 // back is how soon the messages of a killed process come again.
 const back = 4 * time.Second
 
-type loop struct {
+type client struct {
 	broker string
-	run    func(ctx context.Context, at brokers.Addresses, topic string, billing *consumer.Consumer, bill loops.Bill) error
+	read   func(ctx context.Context, at brokers.Addresses, topic string, feed loops.Feed) error
 }
 
 func groupOf(topic string) string { return brokers.Group + "-" + topic }
 
-var allLoops = map[string]loop{
-	"kafka-go": {brokers.Kafka, func(ctx context.Context, at brokers.Addresses, topic string, billing *consumer.Consumer, bill loops.Bill) error {
-		return loops.KafkaGo(ctx, kafka.NewReader(kafka.ReaderConfig{
+var clients = map[string]client{
+	"kafka-go": {brokers.Kafka, func(ctx context.Context, at brokers.Addresses, topic string, feed loops.Feed) error {
+		return loops.KafkaGo(ctx, kafka.ReaderConfig{
 			Brokers: []string{at.Kafka}, GroupID: groupOf(topic), Topic: topic, SessionTimeout: back, HeartbeatInterval: back / 8, MaxWait: back / 8, JoinGroupBackoff: back / 8,
-		}), billing, bill)
+		}, feed)
 	}},
-	"sarama": {brokers.Kafka, func(ctx context.Context, at brokers.Addresses, topic string, billing *consumer.Consumer, bill loops.Bill) error {
+	"sarama": {brokers.Kafka, func(ctx context.Context, at brokers.Addresses, topic string, feed loops.Feed) error {
 		config := sarama.NewConfig()
 		config.Consumer.Offsets.Initial, config.Consumer.Group.Session.Timeout, config.Consumer.Group.Heartbeat.Interval = sarama.OffsetOldest, back, back/8
 		group, err := sarama.NewConsumerGroup([]string{at.Kafka}, groupOf(topic), config)
 		if err != nil {
 			return err
 		}
-		return loops.Sarama(ctx, group, topic, billing, bill)
+		defer group.Close()
+		return loops.Sarama(ctx, group, topic, feed)
 	}},
-	"franz-go": {brokers.Kafka, func(ctx context.Context, at brokers.Addresses, topic string, billing *consumer.Consumer, bill loops.Bill) error {
+	"franz-go": {brokers.Kafka, func(ctx context.Context, at brokers.Addresses, topic string, feed loops.Feed) error {
 		return loops.FranzGo(ctx, []kgo.Opt{
 			kgo.SeedBrokers(at.Kafka), kgo.ConsumerGroup(groupOf(topic)), kgo.ConsumeTopics(topic),
 			kgo.SessionTimeout(back), kgo.HeartbeatInterval(back / 8), kgo.AutoCommitInterval(100 * time.Millisecond),
-		}, billing, bill)
+		}, feed)
 	}},
-	"amqp091": {brokers.RabbitMQ, func(ctx context.Context, at brokers.Addresses, topic string, billing *consumer.Consumer, bill loops.Bill) error {
-		conn, err := amqp.Dial(at.RabbitMQ)
-		if err != nil {
-			return err
-		}
-		channel, err := conn.Channel()
-		if err != nil {
-			return err
-		}
-		return loops.AMQP(ctx, channel, topic, billing, bill)
+	"confluent-kafka-go": {brokers.Kafka, func(ctx context.Context, at brokers.Addresses, topic string, feed loops.Feed) error {
+		return loops.Confluent(ctx, confluent.ConfigMap{
+			"bootstrap.servers": at.Kafka, "group.id": groupOf(topic),
+			"session.timeout.ms": int(back.Milliseconds()), "heartbeat.interval.ms": 500, "auto.commit.interval.ms": 100,
+		}, topic, feed)
 	}},
-	"nats.go": {brokers.NATS, func(ctx context.Context, at brokers.Addresses, topic string, billing *consumer.Consumer, bill loops.Bill) error {
-		conn, err := nats.Connect(at.NATS)
+	"amqp091": {brokers.RabbitMQ, func(ctx context.Context, at brokers.Addresses, topic string, feed loops.Feed) error {
+		return loops.AMQP(ctx, at.RabbitMQ, topic, feed)
+	}},
+	"nats.go": {brokers.NATS, func(ctx context.Context, at brokers.Addresses, topic string, feed loops.Feed) error {
+		conn, err := nats.Connect(at.NATS, nats.MaxReconnects(-1))
 		if err != nil {
 			return err
 		}
+		defer conn.Close()
 		js, _ := jetstream.New(conn) // it fails only for its options
 		durable, err := js.CreateOrUpdateConsumer(ctx, topic, jetstream.ConsumerConfig{Durable: brokers.Group, AckWait: back})
 		if err != nil {
 			return err
 		}
-		return loops.NATS(ctx, durable, billing, bill)
-	}},
-	"Watermill": {brokers.NATS, func(ctx context.Context, at brokers.Addresses, topic string, billing *consumer.Consumer, bill loops.Bill) error {
-		broker, err := brokers.Open(ctx, brokers.NATS, at)
-		if err != nil {
-			return err
-		}
-		sub, err := broker.Subscriber(topic, brokers.Reading{Back: back})
-		if err != nil {
-			return err
-		}
-		return loops.Watermill(ctx, sub, topic, billing, bill)
+		return loops.NATS(ctx, durable, feed)
 	}},
 }
 
@@ -105,6 +99,9 @@ type job struct {
 	Loop, DSN, Topic      string
 	DiesBefore, DiesAfter bool
 	DiesOf                string
+	// Alone means that it has only a consumer, and no service.
+	Alone bool
+	At    brokers.Addresses
 }
 
 func TestMain(m *testing.M) {
@@ -123,6 +120,18 @@ func dieIf(it bool) {
 	}
 }
 
+// alone gives a loop's messages to a consumer's own Deliver.
+type alone struct {
+	billing *consumer.Consumer
+	topic   string
+	bill    func(context.Context, *sql.Tx, []byte) error
+}
+
+func (a alone) Deliver(ctx context.Context, _ string, d consumer.Delivery) error {
+	d.Topic = a.topic
+	return a.billing.Deliver(ctx, d, func(ctx context.Context) error { return a.bill(ctx, nil, d.Payload) })
+}
+
 func (j job) run(ctx context.Context) error {
 	pool, err := sql.Open("pgx", j.DSN)
 	if err != nil {
@@ -131,22 +140,25 @@ func (j job) run(ctx context.Context) error {
 	if err := migrations.UpSQL(ctx, pool, migrations.Options{}); err != nil {
 		return err
 	}
-	st, err := postgres.NewSQL(pool, postgres.Config{})
+	broker, err := brokers.Open(ctx, clients[j.Loop].broker, j.At)
 	if err != nil {
 		return err
 	}
-	db := st.Joined() // give this to your repositories, in place of the pool
+	feed := &loop.Broker{Horizon: 14 * 24 * time.Hour}
+	if feed.Sink, _, err = broker.Sink(ctx); err != nil {
+		return err
+	}
+	s := oncebox.New(oncebox.SQL(pool, postgres.Config{}), oncebox.Config{Broker: feed, NoSignals: true})
+	st := s.Store().(*postgres.SQLStore)
+	db := st.Joined()
 	var runs, commits atomic.Int32
-	billing, err := consumer.New(st, consumer.Config{
+	config := consumer.Config{
 		Name: "billing", Key: consumer.JSONFields("id"), MaxAttempts: 3, NackDelay: 10 * time.Millisecond,
 		OnEvent: func(_ context.Context, e consumer.Event) {
 			dieIf(j.DiesAfter && e.Kind == consumer.EventClaimed && commits.Add(1) == 10)
 		},
-	})
-	if err != nil {
-		return err
 	}
-	return allLoops[j.Loop].run(ctx, brokers.Environment(), j.Topic, billing, func(ctx context.Context, payload []byte) error {
+	bill := func(ctx context.Context, _ *sql.Tx, payload []byte) error {
 		var order struct {
 			ID    string
 			Cents int
@@ -155,13 +167,26 @@ func (j job) run(ctx context.Context) error {
 		_, err := db.ExecContext(ctx, `INSERT INTO invoices VALUES ($1, $2)`, order.ID, order.Cents)
 		dieIf(j.DiesBefore && runs.Add(1) == 10 || order.ID == j.DiesOf)
 		return errors.Join(unread, err, outbox.Append(ctx, st, outbox.Message{Topic: j.Topic + "_invoices", Key: order.ID, Payload: payload}))
+	}
+	if j.Alone {
+		billing, err := consumer.New(st, config)
+		if err != nil {
+			return err
+		}
+		return clients[j.Loop].read(ctx, j.At, j.Topic, alone{billing, j.Topic, bill})
+	}
+	oncebox.Handle(s, "billing", j.Topic, bill)
+	s.Configure(func(c *oncebox.Settings) { c.Config = config })
+	s.Go(func(ctx context.Context) error {
+		return loops.Again(ctx, func(ctx context.Context) error { return clients[j.Loop].read(ctx, j.At, j.Topic, feed) })
 	})
+	return s.Run(ctx)
 }
 
 const invoices = `CREATE TABLE invoices (order_id text, cents bigint CONSTRAINT positive CHECK (cents > 0))`
 
 func (b *bed) live(told job) *child.Process {
-	told.DSN, told.Topic = b.dsn, b.topic
+	told.DSN, told.Topic, told.At = b.dsn, b.topic, b.at
 	process, err := child.Start(child.Self(b.t.Context(), child.JSON(jobVariable, told)))
 	require.NoError(b.t, err)
 	b.t.Cleanup(func() { process.End(syscall.SIGKILL) })
@@ -175,28 +200,38 @@ func (b *bed) hasInvoices(count int) {
 
 func TestLoops_LoseAndDoubleNothingThroughDuplicatesPoisonAndKills(t *testing.T) {
 	t.Parallel()
-	for name, one := range allLoops {
-		t.Run(name, func(t *testing.T) {
+	all := []job{{Loop: "franz-go", Alone: true}, {Loop: "amqp091", Alone: true}, {Loop: "nats.go", Alone: true}}
+	for name := range clients {
+		all = append(all, job{Loop: name})
+	}
+	for _, one := range all {
+		t.Run(fmt.Sprint(one.Loop, "/alone=", one.Alone), func(t *testing.T) {
 			t.Parallel()
-			b := setup(t, one.broker, invoices)
-			require.NoError(t, b.broker.Make(t.Context(), b.topic+"_invoices"))
-			t.Cleanup(func() { _ = b.broker.Remove(context.Background(), b.topic+"_invoices") })
+			b := setup(t, clients[one.Loop].broker, invoices)
+			b.alsoMake("_invoices")
 			b.sendTwice(-1)
-			require.True(t, child.Killed(b.live(job{Loop: name, DiesBefore: true}).Wait()))
-			require.True(t, child.Killed(b.live(job{Loop: name, DiesAfter: true}).Wait()))
-			b.live(job{Loop: name})
+			require.True(t, child.Killed(b.live(job{Loop: one.Loop, Alone: one.Alone, DiesBefore: true}).Wait()))
+			require.True(t, child.Killed(b.live(job{Loop: one.Loop, Alone: one.Alone, DiesAfter: true}).Wait()))
+			b.live(one)
 			b.drained()
+			b.until("the poison is a dead letter", func() bool {
+				return b.number(`SELECT count(*) FROM oncebox.dead_letter`) > 0 && b.number(`SELECT count(*) FROM oncebox.deferred`) == 0
+			})
 			b.hasInvoices(orders - 1)
 
 			b.exec(`ALTER TABLE invoices DROP CONSTRAINT positive`)
-			b.redrive()
-			b.until("the redriven order is billed, and its event published", func() bool {
-				state, err := b.store().State(t.Context())
-				return b.number(`SELECT count(*) FROM invoices`) >= orders && err == nil && state.Oldest() == 0
-			})
+			if b.redrive(); one.Alone {
+				b.relay()
+			}
+			b.until("the redriven order is billed", func() bool { return b.number(`SELECT count(*) FROM invoices`) >= orders })
+			b.published()
 			b.hasInvoices(orders)
 			events, err := b.broker.Read(t.Context(), b.topic+"_invoices")
 			require.NoError(t, err)
+			if !one.Alone { // its relay was killed too, and publishes at least once
+				slices.SortFunc(events, bytes.Compare)
+				events = slices.CompactFunc(events, bytes.Equal)
+			}
 			require.Len(t, events, orders)
 		})
 	}
@@ -205,7 +240,7 @@ func TestLoops_LoseAndDoubleNothingThroughDuplicatesPoisonAndKills(t *testing.T)
 // A service publishes in transactions, and kafka-go takes their markers for records.
 func TestLoops_MakeNoLetterOfTheMarkerOfATransaction(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"kafka-go", "sarama", "franz-go"} {
+	for _, name := range []string{"kafka-go", "sarama", "franz-go", "confluent-kafka-go"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t, brokers.Kafka, invoices)
@@ -230,7 +265,7 @@ func (b *bed) store() *postgres.SQLStore {
 	return st
 }
 
-// redrive sends the first letter again, and runs a relay until the test ends.
+// redrive sends the first letter again.
 func (b *bed) redrive() {
 	ctx, st := b.t.Context(), b.store()
 	letters, err := st.Letters(ctx, "billing", 10)
@@ -238,6 +273,11 @@ func (b *bed) redrive() {
 	require.Contains(b.t, string(letters[0].Payload), poison)
 	_, err = st.Redrive(ctx, store.RedriveOrder{LetterOrder: store.LetterOrder{Letter: letters[0].ID, Who: "ann", Why: "mended"}})
 	require.NoError(b.t, err)
+}
+
+// relay runs one until the test ends.
+func (b *bed) relay() {
+	ctx, st := b.t.Context(), b.store()
 	b.exec(`UPDATE oncebox.outbox_delayed SET due_at = now()`) // a letter of oncebox's subscriber for NATS is kept back for minutes
 	sink, end, err := b.broker.Sink(ctx)
 	require.NoError(b.t, err)
@@ -250,17 +290,23 @@ func (b *bed) redrive() {
 
 func TestLoops_AMessageThatKeepsKillingItsProcessBecomesALetter(t *testing.T) {
 	t.Parallel()
-	b := setup(t, brokers.RabbitMQ, invoices)
-	b.sendTwice(100)
-	process := b.live(job{Loop: "amqp091", DiesOf: poison})
-	b.until("all are acked", func() bool {
-		if process.Ended() {
-			require.True(t, child.Killed(process.Wait()))
-			process = b.live(job{Loop: "amqp091", DiesOf: poison})
-		}
-		done, total, err := b.broker.Progress(t.Context(), b.topic)
-		return err == nil && done == total
-	})
-	b.hasInvoices(orders - 1)
-	require.Positive(t, b.number(`SELECT count(*) FROM oncebox.dead_letter`))
+	for _, one := range []job{{Loop: "amqp091", Alone: true}, {Loop: "amqp091"}, {Loop: "nats.go"}} { // NATS redelivers after the others
+		t.Run(fmt.Sprint(one.Loop, "/alone=", one.Alone), func(t *testing.T) {
+			t.Parallel()
+			b := setup(t, clients[one.Loop].broker, invoices)
+			b.alsoMake("_invoices")
+			b.sendTwice(100)
+			one.DiesOf = poison
+			process := b.live(one)
+			b.until("all are acked, and the message is a dead letter", func() bool {
+				if process.Ended() {
+					require.True(t, child.Killed(process.Wait()))
+					process = b.live(one)
+				}
+				done, total, err := b.broker.Progress(t.Context(), b.topic)
+				return err == nil && done == total && b.number(`SELECT count(*) FROM oncebox.dead_letter`) > 0
+			})
+			b.hasInvoices(orders - 1)
+		})
+	}
 }

@@ -2,8 +2,10 @@ package existing_test
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"errors"
+	"io"
 	"log"
 	"syscall"
 	"testing"
@@ -13,7 +15,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/loop"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
@@ -25,7 +29,66 @@ import (
 	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
-// observe is step 2 of docs/existing.md.
+// adopt is step 2 of docs/existing.md. edit makes step 3 of it.
+func adopt(ctx context.Context, pool *sql.DB, listen string, read func(context.Context, *loop.Broker) error, edit func(*loop.Broker, *oncebox.Service[*sql.Tx])) error {
+	feed := &loop.Broker{Horizon: 14 * 24 * time.Hour} // how late a duplicate can come; Kafka's default
+	s := oncebox.New(oncebox.SQL(pool, postgres.Config{}), oncebox.Config{Broker: feed, Listen: listen})
+	db := s.Store().(*postgres.SQLStore).Joined() // give this to your repositories, in place of the pool
+	bill := func(ctx context.Context, payload []byte) error {
+		var id string
+		err := db.QueryRowContext(ctx, `INSERT INTO invoices VALUES ($1::jsonb #>> '{order,id}', 100) RETURNING order_id`, string(payload)).Scan(&id)
+		if err != nil || feed.Sink == nil {
+			return err
+		}
+		return announce(ctx, id, payload)
+	}
+	oncebox.Handle(s, "billing", "orders", func(ctx context.Context, _ *sql.Tx, payload []byte) error { return bill(ctx, payload) })
+	s.Configure(func(c *oncebox.Settings) { c.Key, c.Mode = consumer.JSONFields("order.id"), dedup.Observe }, "billing")
+	s.Go(func(ctx context.Context) error { return read(ctx, feed) })
+	edit(feed, s)
+	return s.Run(ctx)
+}
+
+func publishTo(feed *loop.Broker, brokers []string) (err error) {
+	feed.Sink, err = sink.New(sink.Config{Brokers: brokers, Partitioner: sink.HashPartitioner()}) // before Run
+	return err
+}
+
+func announce(ctx context.Context, id string, payload []byte) error {
+	return oncebox.Publish(ctx, "invoices", payload, func(m *outbox.Message) { m.Key = id }) // in the handler
+}
+
+func TestSteps_ObserveRunsTheDuplicatesThatEnforceThenSkips(t *testing.T) {
+	t.Parallel()
+	b := setup(t, brokers.Kafka, invoices)
+	require.NoError(t, b.broker.Make(t.Context(), "invoices"))
+	t.Cleanup(func() { _ = b.broker.Remove(context.Background(), "invoices") })
+	require.NoError(t, migrations.UpSQL(t.Context(), b.db, migrations.Options{}))
+	sent := time.Now()
+	run := func(edit func(*loop.Broker, *oncebox.Service[*sql.Tx]), ids ...string) {
+		require.ErrorIs(t, adopt(t.Context(), b.db, "127.0.0.1:0", func(ctx context.Context, feed *loop.Broker) error {
+			for _, id := range ids {
+				assert.NoError(t, feed.Deliver(ctx, "billing", consumer.Delivery{Payload: []byte(`{"order": {"id": "` + id + `"}}`), Sent: sent}))
+			}
+			return io.EOF
+		}, edit), io.EOF)
+	}
+
+	run(func(*loop.Broker, *oncebox.Service[*sql.Tx]) {}, "o1", "o1")
+	require.Equal(t, 2, b.number(`SELECT count(*) FROM invoices`))
+
+	run(func(feed *loop.Broker, s *oncebox.Service[*sql.Tx]) {
+		require.NoError(t, publishTo(feed, []string{b.at.Kafka}))
+		t.Cleanup(feed.Sink.(*sink.Sink).Close)
+		s.Configure(func(c *oncebox.Settings) { c.Mode = "" })
+	}, "o1", "o2", "o2")
+	require.Equal(t, 3, b.number(`SELECT count(*) FROM invoices`))
+	events, err := b.broker.Read(t.Context(), "invoices")
+	require.NoError(t, err)
+	require.Len(t, events, 1)
+}
+
+// observe is the consumer without a service of docs/router.md.
 func observe(ctx context.Context, st *postgres.SQLStore) (*consumer.Consumer, *metrics.Metrics, error) {
 	m, err := metrics.New(metrics.Config{}) // in Prometheus's default registry, which you serve
 	if err != nil {
@@ -53,7 +116,7 @@ func observe(ctx context.Context, st *postgres.SQLStore) (*consumer.Consumer, *m
 	return billing, m, err
 }
 
-// withRelay is the relay of step 3.
+// withRelay is its relay.
 func withRelay(ctx context.Context, st *postgres.SQLStore, m *metrics.Metrics, brokers []string, loop func(context.Context) error) error {
 	to, err := sink.New(sink.Config{Brokers: brokers}) // TLS and SASL go into Options
 	if err != nil {
@@ -82,7 +145,7 @@ func total(t *testing.T, name string) (sum int) {
 	return sum
 }
 
-func TestSteps_ObserveCountsTheDuplicatesThatEnforceThenSkips(t *testing.T) {
+func TestAlone_ObserveCountsTheDuplicatesThatEnforceThenSkips(t *testing.T) {
 	t.Parallel()
 	b := setup(t, brokers.Kafka, invoices)
 	require.NoError(t, migrations.UpSQL(t.Context(), b.db, migrations.Options{}))
@@ -122,6 +185,7 @@ func TestSteps_ObserveCountsTheDuplicatesThatEnforceThenSkips(t *testing.T) {
 func TestRestore_TellsALoopToMoveItsGroupBack(t *testing.T) {
 	t.Parallel()
 	b := setup(t, brokers.Kafka, invoices)
+	b.alsoMake("_invoices")
 	b.sendTwice(100)
 	process := b.live(job{Loop: "franz-go"})
 	b.drained()

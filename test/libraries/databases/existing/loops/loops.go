@@ -1,4 +1,4 @@
-// Package loops has the loops of docs/existing.md. Each reads until ctx ends or its client fails.
+// Package loops has the loops of docs/existing.md. Each reads until ctx ends, and outlasts an outage of its broker.
 package loops
 
 import (
@@ -6,9 +6,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
+	"time"
 
 	"github.com/IBM/sarama"
-	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/nats-io/nats.go/jetstream"
 	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/segmentio/kafka-go"
@@ -17,24 +18,36 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 )
 
-// Bill is the program's handler.
-type Bill func(ctx context.Context, payload []byte) error
+// Feed is a *loop.Broker.
+type Feed interface {
+	Deliver(ctx context.Context, name string, delivery consumer.Delivery) error
+}
 
-// KafkaGo needs a reader with a GroupID.
-func KafkaGo(ctx context.Context, reader *kafka.Reader, billing *consumer.Consumer, bill Bill) error {
+// Again runs a loop again after each error. read makes its own client, so it goes on from the last ack.
+func Again(ctx context.Context, read func(context.Context) error) error {
+	for ; ctx.Err() == nil; time.Sleep(time.Second) {
+		log.Print(read(ctx))
+	}
+	return nil
+}
+
+// KafkaGo needs a config with a GroupID.
+func KafkaGo(ctx context.Context, config kafka.ReaderConfig, feed Feed) error {
+	reader := kafka.NewReader(config)
+	defer reader.Close()
 	for {
 		m, err := reader.FetchMessage(ctx) // not ReadMessage, which commits first
 		if err != nil {
 			return err
 		}
 		if len(m.Key) == 4 && len(m.Value) == 6 && bytes.HasPrefix(m.Value, []byte{0, 0}) {
-			continue // the marker that ends a producer's transaction; other clients hide it
+			continue // the marker that ends a producer's transaction
 		}
-		d := consumer.Delivery{Topic: m.Topic, OrderingKey: string(m.Key), Payload: m.Value, Sent: m.Time, Metadata: map[string]string{}}
+		d := consumer.Delivery{OrderingKey: string(m.Key), Payload: m.Value, Sent: m.Time, Metadata: map[string]string{}}
 		for _, h := range m.Headers {
 			d.Metadata[h.Key] = string(h.Value)
 		}
-		if err := billing.Deliver(ctx, d, func(ctx context.Context) error { return bill(ctx, m.Value) }); err != nil {
+		if err := feed.Deliver(ctx, "billing", d); err != nil {
 			return err
 		}
 		if err := reader.CommitMessages(ctx, m); err != nil {
@@ -43,29 +56,23 @@ func KafkaGo(ctx context.Context, reader *kafka.Reader, billing *consumer.Consum
 	}
 }
 
-// Sarama needs a group that begins at the oldest offset.
-func Sarama(ctx context.Context, group sarama.ConsumerGroup, topic string, billing *consumer.Consumer, bill Bill) (err error) {
-	for err == nil && ctx.Err() == nil { // each rebalance ends a session
-		err = group.Consume(ctx, []string{topic}, handler{billing, bill})
-	}
-	return err
+// Sarama reads until the next rebalance. It needs a group that begins at the oldest offset.
+func Sarama(ctx context.Context, group sarama.ConsumerGroup, topic string, feed Feed) error {
+	return group.Consume(ctx, []string{topic}, handler{feed})
 }
 
-type handler struct {
-	billing *consumer.Consumer
-	bill    Bill
-}
+type handler struct{ feed Feed }
 
 func (handler) Setup(sarama.ConsumerGroupSession) error   { return nil }
 func (handler) Cleanup(sarama.ConsumerGroupSession) error { return nil }
 
 func (h handler) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
 	for m := range claim.Messages() {
-		d := consumer.Delivery{Topic: m.Topic, OrderingKey: string(m.Key), Payload: m.Value, Sent: m.Timestamp, Metadata: map[string]string{}}
+		d := consumer.Delivery{OrderingKey: string(m.Key), Payload: m.Value, Sent: m.Timestamp, Metadata: map[string]string{}}
 		for _, header := range m.Headers {
 			d.Metadata[string(header.Key)] = string(header.Value)
 		}
-		if err := h.billing.Deliver(session.Context(), d, func(ctx context.Context) error { return h.bill(ctx, m.Value) }); err != nil {
+		if err := h.feed.Deliver(session.Context(), "billing", d); err != nil {
 			return err
 		}
 		session.MarkMessage(m, "")
@@ -74,32 +81,40 @@ func (h handler) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.
 }
 
 // FranzGo needs options with the brokers, the group and the topics.
-func FranzGo(ctx context.Context, options []kgo.Opt, billing *consumer.Consumer, bill Bill) error {
+func FranzGo(ctx context.Context, options []kgo.Opt, feed Feed) error {
 	client, err := kgo.NewClient(append(options, kgo.AutoCommitMarks(), kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	for {
+	for ctx.Err() == nil {
 		fetched := client.PollFetches(ctx)
-		if err := fetched.Err(); err != nil {
-			return err
-		}
+		fetched.EachError(func(_ string, _ int32, err error) { log.Print(err) }) // the client retries
 		for r := range fetched.RecordsAll() {
-			d := consumer.Delivery{Topic: r.Topic, OrderingKey: string(r.Key), Payload: r.Value, Sent: r.Timestamp, Metadata: map[string]string{}}
+			d := consumer.Delivery{OrderingKey: string(r.Key), Payload: r.Value, Sent: r.Timestamp, Metadata: map[string]string{}}
 			for _, h := range r.Headers {
 				d.Metadata[h.Key] = string(h.Value)
 			}
-			if err := billing.Deliver(ctx, d, func(ctx context.Context) error { return bill(ctx, r.Value) }); err != nil {
+			if err := feed.Deliver(ctx, "billing", d); err != nil {
 				return err
 			}
 			client.MarkCommitRecords(r)
 		}
 	}
+	return nil
 }
 
 // AMQP reads a queue that exists.
-func AMQP(ctx context.Context, channel *amqp.Channel, queue string, billing *consumer.Consumer, bill Bill) error {
+func AMQP(ctx context.Context, url, queue string, feed Feed) error {
+	conn, err := amqp.Dial(url)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	channel, err := conn.Channel()
+	if err != nil {
+		return err
+	}
 	if err := channel.Qos(1, 0, false); err != nil {
 		return err
 	}
@@ -108,11 +123,11 @@ func AMQP(ctx context.Context, channel *amqp.Channel, queue string, billing *con
 		return err
 	}
 	for m := range messages {
-		d := consumer.Delivery{Topic: queue, ID: m.MessageId, Payload: m.Body, Sent: m.Timestamp, Metadata: map[string]string{}}
+		d := consumer.Delivery{ID: m.MessageId, Payload: m.Body, Sent: m.Timestamp, Metadata: map[string]string{"route": m.RoutingKey}}
 		for name, value := range m.Headers {
 			d.Metadata[name] = fmt.Sprint(value)
 		}
-		if err := billing.Deliver(ctx, d, func(ctx context.Context) error { return bill(ctx, m.Body) }); err != nil {
+		if err := feed.Deliver(ctx, "billing", d); err != nil {
 			return err
 		}
 		if err := m.Ack(false); err != nil {
@@ -122,8 +137,8 @@ func AMQP(ctx context.Context, channel *amqp.Channel, queue string, billing *con
 	return errors.Join(ctx.Err(), amqp.ErrClosed)
 }
 
-// NATS needs a durable with explicit acks.
-func NATS(ctx context.Context, durable jetstream.Consumer, billing *consumer.Consumer, bill Bill) error {
+// NATS needs a durable with explicit acks, on a connection that reconnects without a limit.
+func NATS(ctx context.Context, durable jetstream.Consumer, feed Feed) error {
 	messages, err := durable.Messages(jetstream.PullMaxMessages(1))
 	if err != nil {
 		return err
@@ -138,24 +153,15 @@ func NATS(ctx context.Context, durable jetstream.Consumer, billing *consumer.Con
 		if err != nil {
 			return err
 		}
-		d := consumer.Delivery{Topic: m.Subject(), Payload: m.Data(), Sent: about.Timestamp, Metadata: map[string]string{}}
+		d := consumer.Delivery{Payload: m.Data(), Sent: about.Timestamp, Metadata: map[string]string{"subject": m.Subject()}}
 		for name := range m.Headers() {
 			d.Metadata[name] = m.Headers().Get(name)
 		}
-		if err := billing.Deliver(ctx, d, func(ctx context.Context) error { return bill(ctx, m.Data()) }); err != nil {
+		if err := feed.Deliver(ctx, "billing", d); err != nil {
 			return err
 		}
 		if err := m.Ack(); err != nil {
 			return err
 		}
 	}
-}
-
-// Watermill needs a subscriber that does not ack by itself.
-func Watermill(ctx context.Context, sub message.Subscriber, topic string, billing *consumer.Consumer, bill Bill) error {
-	router := message.NewDefaultRouter(nil)
-	router.AddConsumerHandler("billing", topic, sub, func(m *message.Message) error {
-		return bill(m.Context(), m.Payload)
-	}).AddMiddleware(billing.Middleware)
-	return router.Run(ctx)
 }
