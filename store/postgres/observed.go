@@ -75,9 +75,10 @@ func (s *Store) beginObserved(run *observing.Run, claim store.Claim) store.Unit 
 	o := u.shared.observed
 	u.shared.open = func() error {
 		ctx := *o.opening.Load()
-		begun, held, err := s.beginNow(ctx, claim)
+		begun, held, _ := s.beginNow(ctx, claim) // the consumer tries again after the handler, and reports that
 		with, _ := begun.(*unit)
 		if run.Taken = with != nil && held == nil; with == nil {
+			var err error
 			with = new(unit)
 			if with.conn, err = s.from.Acquire(ctx); err != nil {
 				return db.Unavailable("acquire connection", err)
@@ -110,8 +111,8 @@ func (s *SQLStore) beginObserved(run *observing.Run, claim store.Claim) store.Un
 	t := u.tx
 	t.observed, u.use, t.outgoing.ids = s.newObserved(run, claim)
 	t.outgoing.ids.Repeats, u.level, u.savepoints.Level = true, claim.Isolation, claim.Isolation
-	t.open = func(ctx context.Context) error {
-		begun, held, err := s.beginNow(ctx, claim)
+	t.open = func(ctx context.Context) (err error) {
+		begun, held, _ := s.beginNow(ctx, claim) // the consumer tries again after the handler, and reports that
 		with, _ := begun.(*sqlUnit)
 		if run.Taken = with != nil && held == nil; with == nil {
 			if with, err = s.beginUnit(ctx, claim.ID, new(db.Registered), claim.Isolation); err != nil {
