@@ -40,6 +40,7 @@ type ofBothStores interface {
 }
 
 type ofStore interface {
+	Joined() *postgres.JoinedPool
 	ofBothStores
 	store.Probing
 	Tx(tx pgx.Tx) store.Appender
