@@ -9,7 +9,7 @@ ARGS     ?=
 BROKER   ?= nats
 STORE    ?=
 # The commits that are released, oldest first.
-RELEASES := 1bfadef 1f313ed a31056e4 e0af4f26 d158059e
+RELEASES := 1bfadef 1f313ed a31056e4 e0af4f26 d158059e cbfb85d0
 # BUILD runs go build with the arguments $(1), into .bin, and says that it goes on.
 BUILD = echo "make: building $(2)"; \
 	(seconds=0; while sleep 5 >/dev/null 2>&1 && kill -0 $$$$ 2>/dev/null; do seconds=$$((seconds + 5)); echo "make: still building, $$seconds s"; done) & telling=$$!; \

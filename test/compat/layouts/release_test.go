@@ -19,7 +19,9 @@ import (
 )
 
 // builds has the releases with these stores.
-var builds = map[string]func() (string, error){"a31056e4": buildOnce("a31056e4"), "e0af4f26": buildOnce("e0af4f26"), "d158059e": buildOnce("d158059e")}
+var builds = map[string]func() (string, error){
+	"a31056e4": buildOnce("a31056e4"), "e0af4f26": buildOnce("e0af4f26"), "d158059e": buildOnce("d158059e"), "cbfb85d0": buildOnce("cbfb85d0"),
+}
 
 var (
 	stepFlag  = flag.String("step", "", "the only step to take, as the release does")
