@@ -257,7 +257,7 @@ func (s *session) verdict(attempts int, f failure) (wait time.Duration, dead, re
 		wait = time.Duration(min(grown, float64(s.config.RetryMax)) * (0.75 + rand.Float64()/2))
 	}
 	// A redriven copy has only borrowed its key from another producer, and is out of order anyway.
-	return wait, dead, dead && (s.config.OnDead == ContinueKey || f.message.Headers[headers.Redrive] != "")
+	return wait, dead, dead && (s.config.OnDead == ContinueKey || headers.IsCopy(f.message.Headers, f.message.ID))
 }
 
 // tellParked reports messages that were parked just now.

@@ -33,6 +33,11 @@ type Copy struct {
 
 func (c Copy) isOf(messageID string) bool { return c.ID == "" || c.ID == Digest(messageID) }
 
+// IsCopy reports whether a redrive has sent a message. A handler may have passed the header of one on to its own events.
+func IsCopy(metadata map[string]string, messageID string) bool {
+	return metadata[Redrive] != "" && ParseCopy(metadata[Redrive]).isOf(messageID)
+}
+
 // String returns the value of the header [Redrive], which is a URL query.
 func (c Copy) String() string {
 	fields := url.Values{"for": {c.Consumer}, "topic": {c.Topic}, "id": {c.ID}, "at": {c.At.UTC().Format(time.RFC3339Nano)}}
