@@ -196,7 +196,7 @@ func (r *run) connect(ctx context.Context) error {
 		r.broker = connection
 		_, r.contracts.OnQueues = connection.(destination.Queues)
 		for _, one := range r.wired {
-			_, one.fed = connection.(feedback.Fed)
+			_, one.contract.BehindLoop = connection.(feedback.Fed)
 		}
 	}
 	return err

@@ -127,7 +127,6 @@ type wired struct {
 	contract   *deployment.Consumer
 	// hasDeferred is known only if a consumer of the service does not defer.
 	hasDeferred bool
-	fed         bool // by the program's own loop, so a redrive reaches it only through the database
 	ownKey      bool // the program has set its Key
 	mayDefer    bool // its store can, and its process runs all the time
 	// receives means that its key is that of a saga's commands. receiver is then set with each protector.
@@ -296,7 +295,7 @@ type protector interface {
 
 // defers reports whether the consumer reads deferred messages.
 func (w *wired) defers() bool {
-	return w.mayDefer && (!w.settings.NoDefer || w.hasDeferred || w.fed) && w.settings.Mode != dedup.Observe
+	return w.mayDefer && (!w.settings.NoDefer || w.hasDeferred || w.contract.BehindLoop) && w.settings.Mode != dedup.Observe
 }
 
 // deferring returns the subscriber through which the consumer reads sub.

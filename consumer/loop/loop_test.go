@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -187,6 +188,27 @@ func TestRun_RefusesByNameWhatWouldRepeatMessagesOrNeedsTheBroker(t *testing.T) 
 			})
 		})
 	}
+}
+
+func TestRun_RefusesAnotherKeyUntilThatIsAcceptedAndLetsARollbackStart(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T, b *bed) {
+		keyedBy := func(path string, accepted bool) *service {
+			return b.service("billing", b.billing, func(c *oncebox.Settings) { c.Key, c.KeysMayChange = consumer.JSONFields(path), accepted })
+		}
+		stop := b.start(keyedBy("id", false))
+		b.deliver(`{"id": "o1"}`, "")
+		stop()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		require.ErrorContains(t, keyedBy("order.id", false).Run(ctx), `its key was JSONFields("id"), and now is JSONFields("order.id")`)
+
+		for _, next := range []*service{keyedBy("order.id", true), keyedBy("order.id", false), keyedBy("id", false)} {
+			b.start(next)()
+		}
+		require.Equal(t, 4, strings.Count(b.logged(), "service has started"))
+		require.Contains(t, b.logged(), `its key was JSONFields(\"order.id\")`)
+	})
 }
 
 func TestPublish_WithoutASinkFailsByName(t *testing.T) {

@@ -32,6 +32,8 @@ type Contract struct {
 	Had []string `json:"had,omitempty"`
 	// Took lists the types that it has taken over from other consumers, sorted; see [Move].
 	Took []string `json:"took,omitempty"`
+	// OwnKeys lists each [Deployment].OwnKey with which it has started, so that a rollback is known.
+	OwnKeys []string `json:"own_keys,omitempty"`
 	// Retired is when an operator has declared it out of use; zero if none has, or if it has run since.
 	Retired time.Time `json:"retired,omitzero"`
 }

@@ -29,6 +29,8 @@ const (
 	MostTopics, AnyTopic = 20, "*"
 	// Unseen stands in a [KeyText] for a function of the program.
 	Unseen = "func"
+	// madeFrom begins the text of keys that don't come from the setting Key.
+	madeFrom = "made from "
 )
 
 // KeyText says how a consumer.Keyer was made, as in JSONFields("id"). It is empty for nil.
@@ -66,7 +68,7 @@ func (c *Contract) LastWay(l Loop, topic string) (way Way, byLoop bool) {
 	case service == nil || l.At.After(service.Seen):
 		return cmp.Or(l.Topics[topic], l.Last), !l.At.IsZero()
 	case service.source() != ownSource:
-		return Way{"made from " + service.source(), service.Leased}, false
+		return Way{madeFrom + service.source(), service.Leased}, false
 	}
 	return Way{service.OwnKey, service.Leased}, false
 }
@@ -79,10 +81,18 @@ func (w Way) KeyChange(now string) string {
 	return fmt.Sprintf("its key was %s, and now is %s", w.Key, now)
 }
 
-// CompareLoop holds the Key of a service against that of the loop which it replaces. A function may well give the former keys.
-func (c *Contract) CompareLoop(v *Verdict, now Start, key string, l Loop) {
-	if was, byLoop := c.LastWay(l, now.Topic); byLoop && now.Topic != "" && differ(was.Key, key) {
-		v.object(now.Accepts || c.Find(now.Terms) >= 0 || strings.Contains(was.Key+key, "("+Unseen+")"),
-			"has run with Deliver, and %s. If the keys differ, earlier messages are handled again if they return: Configure the Key that it had", was.KeyChange(key))
+// CompareKey holds the setting Key of a service against that of its last deployment, or of the loop which it replaces. A function may well
+// give the former keys. Between two services, only one that is fed by a loop is refused: released programs have changed their Key unasked.
+func (c *Contract) CompareKey(v *Verdict, now Start, key string, l Loop, fed bool) {
+	was, byLoop := c.LastWay(l, now.Topic)
+	if now.Topic == "" || !differ(was.Key, key) {
+		return
+	}
+	accepted := now.Accepts || strings.Contains(was.Key+key, "("+Unseen+")")
+	const risk = "%s. If the keys differ, earlier messages are handled again if they return: Configure the Key that it had"
+	if byLoop {
+		v.object(accepted || c.Find(now.Terms) >= 0, "has run with Deliver, and "+risk, was.KeyChange(key))
+	} else if now.HasRun && !strings.HasPrefix(was.Key, madeFrom) { // Compare has the other changes
+		v.object(accepted || !fed || slices.Contains(c.OwnKeys, key), risk, was.KeyChange(key))
 	}
 }

@@ -57,6 +57,8 @@ type Consumer struct {
 	Leaves payload.Leaves
 	// OwnKey is the [contract.KeyText] of its setting Key.
 	OwnKey string
+	// BehindLoop means that the program's own loop delivers its messages, so a redrive reaches it only through the database.
+	BehindLoop bool
 	// Dispatcher is nil unless it has typed handlers of the service's.
 	Dispatcher *msgtype.Dispatcher
 	// Reading, KeysMayChange and Beside are as in oncebox.Settings.

@@ -40,7 +40,7 @@ func (r *Deployment) compare(ctx context.Context, all contracts, d *Consumer, no
 	}
 	verdict = own.Compare(start)
 	loop, _, _ := note.Name[contract.Loop](note.Loop + name).Find(all.records) // a damaged record shows nothing
-	own.CompareLoop(&verdict, start, d.OwnKey, loop)
+	own.CompareKey(&verdict, start, d.OwnKey, loop, d.BehindLoop)
 	_, observes := all.observers[name]
 	start.Accepts = start.Accepts || own.Last() == nil && (observes || began == contract.Lenient && all.unkept == nil) // it is not new
 	if d.Outset.Rebuilds == "" || own.Last() != nil {                                                                  // a new rebuild is meant to handle everything again
@@ -203,6 +203,9 @@ func (r *Deployment) enter(c *contract.Contract, d *Consumer, began contract.Rea
 	}
 	own.See(now)
 	own.With, own.Pauses, own.Backlog, own.OwnKey = nil, r.follows, d.backlog, d.OwnKey
+	if d.BehindLoop && d.OwnKey != "" && !slices.Contains(c.OwnKeys, d.OwnKey) {
+		c.OwnKeys = append(c.OwnKeys, d.OwnKey)
+	}
 	for _, other := range r.Consumers {
 		if other.Name != d.Name {
 			own.With = append(own.With, other.Name)
