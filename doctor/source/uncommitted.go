@@ -19,7 +19,7 @@ var (
 		Name: "lock-in-handler", Severity: doctor.Risky,
 		Means:  "A handler holds a mutex around calls to the database",
 		Hurts:  "The mutex is released before the claim's COMMIT, so its next holder reads the old row, and an update is lost",
-		Remedy: "In place of the mutex, read the row with SELECT … FOR UPDATE, or set the consumer's Isolation. Ignore this for leased and unprotected handlers",
+		Remedy: "In place of the mutex, read the row with SELECT … FOR UPDATE. The consumer's Isolation helps only if nothing but its handlers writes the row. Ignore this for leased and unprotected handlers",
 	}
 	cacheRule = doctor.Rule{
 		Name: "cache-in-handler", Severity: doctor.Risky,

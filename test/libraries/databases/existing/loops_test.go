@@ -214,7 +214,7 @@ func TestLoops_LoseAndDoubleNothingThroughDuplicatesPoisonAndKills(t *testing.T)
 			b.live(one)
 			b.drained()
 			b.until("the poison is a dead letter", func() bool {
-				return b.number(`SELECT count(*) FROM oncebox.dead_letter`) > 0 && b.number(`SELECT count(*) FROM oncebox.deferred`) == 0
+				return b.number(`SELECT count(*) FROM oncebox.dead_letter`) > 0 && b.number(`SELECT count(*) FROM oncebox.inbox_deferred`) == 0
 			})
 			b.hasInvoices(orders - 1)
 
