@@ -23,6 +23,8 @@ const undatedWithin = time.Hour
 type observers struct {
 	// none spares the deliveries of most consumers the mutex.
 	none atomic.Bool
+	// transactional means that some had no lease, as when a program finds out only then that its handler needs one.
+	transactional atomic.Bool
 
 	mu    sync.Mutex
 	until time.Time // no later message has been observed
@@ -43,6 +45,9 @@ func (c *Core) observedUntil(ctx context.Context) time.Time {
 	for _, one := range reports {
 		if until := one.At.Add(2*reportEvery + age.Skew); one.Consumer.Shadow && until.After(o.until) {
 			o.until = until
+		}
+		if one.Consumer.Shadow && one.Settings.Path != "leased" {
+			o.transactional.Store(true)
 		}
 	}
 	o.none.Store(err == nil && o.until.IsZero())
@@ -93,15 +98,20 @@ func (c *Transactional) wasObserved(ctx context.Context, d *delivery) (yields bo
 	if !may {
 		return false, nil
 	}
-	err = c.ask(ctx, func(ctx context.Context) error {
-		unit, held, err := c.store.Begin(ctx, shadow)
-		if unit != nil {
+	held, err := c.findShadow(ctx, shadow)
+	return held != nil && c.yieldsTo(ctx, d, held), err
+}
+
+// findShadow returns the claim of a transactional observer, or nil.
+func (c *Core) findShadow(ctx context.Context, shadow store.Claim) (held *store.Held, err error) {
+	err = c.ask(ctx, func(ctx context.Context) (err error) {
+		var unit store.Unit
+		if unit, held, err = c.store.Begin(ctx, shadow); unit != nil {
 			_ = unit.Rollback(ctx) // it was only opened to look
 		}
-		yields = held != nil && c.yieldsTo(ctx, d, held)
 		return err
 	})
-	return yields, err
+	return held, err
 }
 
 // observedRecord returns the shadow record to which a message yields, or nil.
@@ -114,6 +124,12 @@ func (l *Leased) observedRecord(ctx context.Context, e *leasedDelivery) (held *s
 		held, err = l.store.Find(ctx, shadow.ID, "")
 		return err
 	})
+	if held == nil && err == nil && !e.isCall() && l.observers.transactional.Load() {
+		var claim *store.Held
+		if claim, err = l.findShadow(ctx, shadow); claim != nil {
+			held = &store.HeldRecord{Held: *claim}
+		}
+	}
 	if held == nil || l.foreign(e, held) || !l.yieldsTo(ctx, e.delivery, &held.Held) {
 		return nil, err
 	}
