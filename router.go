@@ -36,7 +36,7 @@ func (r *run) newRouter() (err error) {
 	if err != nil {
 		return mistake.Within("database", err)
 	}
-	logger := failures{to: r.config.Logger, tally: new(logs.Tally)}
+	logger := failures{to: r.config.Logger, tally: new(logs.Tally), of: r.wired}
 	if r.router, err = message.NewRouter(message.RouterConfig{CloseTimeout: 2 * r.longestGrace()}, logger); err != nil {
 		return err
 	}
@@ -172,6 +172,7 @@ type failures struct {
 	watermill.NopLogger
 	to    *slog.Logger
 	tally *logs.Tally
+	of    []*wired
 }
 
 func (f failures) With(watermill.LogFields) watermill.LoggerAdapter { return f }
@@ -181,6 +182,9 @@ func (f failures) Error(_ string, err error, fields watermill.LogFields) {
 	name, ofMessage := fields["handler_name"].(string)
 	if !ofMessage || err == nil || errors.Is(err, consumer.ErrBusy) { // the service reports the rest itself
 		return
+	}
+	if slices.ContainsFunc(f.of, func(one *wired) bool { return one.name == name && one.contract.BehindLoop && one.contract.Observes }) {
+		return // the loop gets the error, and decides what follows
 	}
 	cause := triage.Pattern(err.Error())
 	f.tally.Log(context.Background(), f.to, slog.LevelWarn, name+" "+cause, "message has failed, and is retried", "consumer", name, "cause", cause)

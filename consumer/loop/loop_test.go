@@ -161,6 +161,9 @@ func TestRun_RefusesByNameWhatWouldRepeatMessagesOrNeedsTheBroker(t *testing.T) 
 			s.Configure(func(c *oncebox.Settings) { c.Key = consumer.KeyOf(wholePayload) })
 			return s
 		},
+		`and now is JSONFields("id")`: func(b *bed) *service {
+			return b.service("billing", b.billing, func(c *oncebox.Settings) { c.Key = consumer.JSONFields("id") })
+		},
 		"the client of a program's own loop decides": func(b *bed) *service {
 			return b.service("billing", b.billing, func(c *oncebox.Settings) { c.StartNow = true })
 		},
@@ -255,11 +258,48 @@ func TestDeliver_InObserveModeRunsEachCallOnceAndReturnsTheHandlersOwnError(t *t
 		time.Sleep(time.Minute)
 		require.Len(t, b.bills(), 53)
 		require.Empty(t, b.letters())
+		require.NotContains(t, b.logged(), "is retried")
 
 		stop()
 		b.start(b.service("billing", b.billing))
 		require.NoError(t, b.feed.Deliver(t.Context(), "billing", consumer.Delivery{Payload: []byte("o1"), Sent: began}))
 		require.Len(t, b.bills(), 53, "a duplicate that spans the switch is skipped")
+	})
+}
+
+func TestDeliver_AnObserverObeysAPause(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T, b *bed) {
+		b.start(b.service("billing", b.billing))()
+		b.start(b.service("billing", b.billing, func(c *oncebox.Settings) { c.Mode = dedup.Observe }))
+		pause := lifecycle.Order{Consumer: "billing", Who: "ann", Why: "a test", Now: time.Now()}
+		_, err := lifecycle.Pause(t.Context(), roles.Of(b.store), pause)
+		require.NoError(t, err)
+		time.Sleep(lifecycle.ObeyedWithin)
+		short, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		require.ErrorIs(t, b.feed.Deliver(short, "billing", order("o0", "")), context.DeadlineExceeded)
+		result := b.call(t.Context(), "billing", order("o1", ""))
+		require.Empty(t, b.bills())
+		_, err = lifecycle.Resume(t.Context(), roles.Of(b.store), pause)
+		require.NoError(t, errors.Join(err, <-result))
+		require.Equal(t, []string{"o1"}, b.bills())
+	})
+}
+
+func TestDeliver_ALeasedHandlerSkipsWhatWasObservedWithoutALease(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T, b *bed) {
+		stop := b.start(b.service("billing", b.billing, func(c *oncebox.Settings) { c.Mode = dedup.Observe }))
+		b.deliver("o1", "")
+		stop()
+		s := b.bare()
+		oncebox.HandleLeased[[]byte, int](s, "billing", "orders", consumer.Manual(), func(_ context.Context, id []byte) (int, error) { return 0, b.bill(string(id)) }, nil)
+		s.Configure(func(c *oncebox.Settings) { c.Key = consumer.KeyOf(wholePayload) })
+		b.start(s)
+		b.deliver("o1", "")
+		b.deliver("o2", "")
+		require.Equal(t, []string{"o1", "o2"}, b.bills())
 	})
 }
 

@@ -48,7 +48,8 @@ type reader struct {
 	// These are set before the first call is taken.
 	opened, observes bool
 	began            time.Time
-	doubt            atomic.Int32
+	// ofOld and ofNew count down the first messages that are watched for killing the process; see doubtOf.
+	ofOld, ofNew atomic.Int32
 }
 
 // deliver returns what the handler of an observer has returned, or else why the message must not be acked.
@@ -90,14 +91,15 @@ func (r *reader) open(to broker.Subscription, told feedback.Subscription, output
 		Output: output, Log: log, Message: r.message, NackDelay: consumer.DefaultNackDelay,
 		Concurrency: concurrency, Batch: cmp.Or(to.Batch, 1), Window: subscription.DefaultWindow(leastWindow, concurrency, to.Batch),
 	}
-	r.doubt.Store(int32(min(subscription.DefaultWindow(leastDoubt, concurrency, to.Batch), math.MaxInt32)))
+	r.ofOld.Store(int32(min(subscription.DefaultWindow(leastDoubt, concurrency, to.Batch), math.MaxInt32)))
+	r.ofNew.Store(r.ofOld.Load())
 	return func(ctx, stopping, patience context.Context) {
 		source := lanes.Open(ctx, stopping, patience, subscription.Hooks[*call]{Acked: func(one *call) { one.done <- nil }})
 		defer source.Close()
 		for room := source.Room(); room > 0; room = source.Room() {
 			entries := r.take(stopping, room)
 			source.SetKeys(entries, to.OrderingKey, func(one *call) (*message.Message, bool) {
-				return one.message.Copy(), r.isOld(one) && r.doubt.Load() > 0
+				return one.message.Copy(), r.doubtOf(one).Load() > 0
 			})
 			source.Put(entries...)
 		}
@@ -124,18 +126,20 @@ func (r *reader) take(stopping context.Context, most int) (all []subscription.En
 	return all
 }
 
-// isOld reports whether a message may have been running when the last process died. No client of Kafka says so. A message that was sent
-// since this process began can't have been, so it does not use up the doubt that a late redelivery needs.
-func (r *reader) isOld(one *call) bool {
-	return one.sent.Before(r.began) || one.sent.After(time.Now().Add(time.Minute)) // the latter is in another unit
+// doubtOf stands in for what no client of Kafka says: whether a message was running when the last process died. Those that were sent since
+// this process began are counted apart, so that they don't use up the doubt that a late redelivery needs. Their clock may be wrong.
+func (r *reader) doubtOf(one *call) *atomic.Int32 {
+	if one.sent.Before(r.began) {
+		return &r.ofOld
+	}
+	return &r.ofNew
 }
 
 func (r *reader) message(ctx context.Context, one *call, _ int) *message.Message {
 	msg := one.message.Copy()
 	msg.SetContext(ctx)
-	if consumer.WithStamp(msg, one.sent, ""); r.isOld(one) {
-		flow.NoteOf(msg).Doubt = &r.doubt
-	}
+	consumer.WithStamp(msg, one.sent, "")
+	flow.NoteOf(msg).Doubt = r.doubtOf(one)
 	return msg
 }
 
@@ -147,6 +151,10 @@ func (r *reader) observe(ctx, stopping, patience context.Context, output *subscr
 	for stopping.Err() == nil {
 		for _, entry := range r.take(stopping, 1) {
 			one := entry.One
+			if !awaitOpen(one.ctx, stopping, output.Gate()) {
+				one.done <- cmp.Or(one.ctx.Err(), errStopped)
+				continue
+			}
 			msg := r.message(callersContext{one.ctx, values}, one, 0)
 			consumer.WithNackDelay(msg) // what follows a failure is up to the loop
 			note := flow.NoteOf(msg)
@@ -164,6 +172,14 @@ func (r *reader) observe(ctx, stopping, patience context.Context, output *subscr
 			})
 		}
 	}
+}
+
+// awaitOpen waits during a pause, and reports false if the caller has given up, or the subscription stops.
+func awaitOpen(caller, stopping context.Context, gate *feedback.Gate) bool {
+	waiting, cancel := context.WithCancel(caller)
+	defer cancel()
+	defer context.AfterFunc(stopping, cancel)()
+	return gate.AwaitOpen(waiting)
 }
 
 // callersContext lasts as long as the context of Deliver, and has the values of the subscription.

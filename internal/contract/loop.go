@@ -82,13 +82,13 @@ func (w Way) KeyChange(now string) string {
 }
 
 // CompareKey holds the setting Key of a service against that of its last deployment, or of the loop which it replaces. A function may well
-// give the former keys. Between two services, only one that is fed by a loop is refused: released programs have changed their Key unasked.
+// give the former keys, and released services have changed their Key unasked. So unless the service is fed by a loop, those only warn.
 func (c *Contract) CompareKey(v *Verdict, now Start, key string, l Loop, fed bool) {
 	was, byLoop := c.LastWay(l, now.Topic)
 	if now.Topic == "" || !differ(was.Key, key) {
 		return
 	}
-	accepted := now.Accepts || strings.Contains(was.Key+key, "("+Unseen+")")
+	accepted := now.Accepts || !fed && strings.Contains(was.Key+key, "("+Unseen+")")
 	const risk = "%s. If the keys differ, earlier messages are handled again if they return: Configure the Key that it had"
 	if byLoop {
 		v.object(accepted || c.Find(now.Terms) >= 0, "has run with Deliver, and "+risk, was.KeyChange(key))
