@@ -142,7 +142,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), c.config.Timeout)
 	defer cancel()
-	v := &visit{Console: c, w: w, r: r, name: r.URL.Path[strings.LastIndex(r.URL.Path, "/")+1:]}
+	v := &visit{Console: c, w: w, r: r, name: r.URL.Path[strings.LastIndex(r.URL.Path, "/")+1:], going: c.runs.going()}
 	v.route = routes[v.name]
 	err := v.admit()
 	if err == nil {

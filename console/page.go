@@ -46,6 +46,8 @@ type visit struct {
 	form   form
 	who    string
 	rights []Action
+	// going are the runs that were under way when it came.
+	going []*run
 }
 
 // page is what a template gets.

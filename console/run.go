@@ -59,7 +59,7 @@ func (v *visit) start(ctx context.Context, r *run) error {
 	stopped := make(chan struct{})
 	r.ID, r.Who, r.Why, r.press = rand.Text(), v.who, v.form.why(), v.press()
 	r.stop, r.ended = sync.OnceFunc(func() { close(stopped) }), make(chan struct{})
-	begun, err := v.runs.add(r, func() { v.work(context.WithoutCancel(ctx), r, stopped) })
+	begun, err := v.runs.add(r, v.going, func() { v.work(context.WithoutCancel(ctx), r, stopped) })
 	if err != nil {
 		return err
 	}
@@ -113,15 +113,15 @@ func (r *run) note(i int, err error) error {
 	return nil
 }
 
-// add returns r, or the run that the same press has begun already.
-func (rs *runs) add(r *run, work func()) (*run, error) {
+// add returns r, or the run that the same press has begun already. One of going counts also if it has ended since its press was read.
+func (rs *runs) add(r *run, going []*run, work func()) (*run, error) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	if rs.closed {
 		return nil, refusal{http.StatusServiceUnavailable, "The console is shutting down."}
 	}
 	for _, one := range rs.all {
-		if one.press == r.press && !bell.Closed(one.ended) {
+		if one.press == r.press && (!bell.Closed(one.ended) || slices.Contains(going, one)) {
 			return one, nil
 		}
 	}
