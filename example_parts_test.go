@@ -11,7 +11,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/oncebox/oncebox"
-	"github.com/oncebox/oncebox/broker/kafka"
 	"github.com/oncebox/oncebox/broker/sqlqueue"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/httpguard"
@@ -139,17 +138,6 @@ func ExampleCancel() {
 	oncebox.Handle(s, "reminding", "orders", func(ctx context.Context, _ pgx.Tx, o OrderPaid) error {
 		_, err := oncebox.Cancel(ctx, outbox.Delayed{Topic: "reminders", Key: o.OrderID})
 		return err
-	})
-	log.Println(s.Run(context.Background()))
-}
-
-// A paid order is deleted from a compacted topic of Kafka.
-func ExamplePublish_tombstone() {
-	s := oncebox.New(oncebox.Postgres(os.Getenv("ONCEBOX_POSTGRES_DSN")), oncebox.Config{Broker: kafka.Broker{Addresses: "localhost:9092"}})
-	oncebox.Handle(s, "closing", "orders", func(ctx context.Context, _ pgx.Tx, o OrderPaid) error {
-		return oncebox.Publish(ctx, "open_orders", []byte(nil), func(m *outbox.Message) {
-			m.Key, m.Headers = o.OrderID, map[string]string{"kafka_tombstone": "true"}
-		})
 	})
 	log.Println(s.Run(context.Background()))
 }

@@ -228,7 +228,7 @@ func TestDeliver_InObserveModeRunsEachCallOnceAndReturnsTheHandlersOwnError(t *t
 	t.Parallel()
 	simulated(t, func(t *testing.T, b *bed) {
 		release := make(chan struct{})
-		stop := b.start(b.service("billing", func(ctx context.Context, id string) error {
+		stop := b.start(b.service("billing", func(_ context.Context, id string) error {
 			switch _ = b.bill(id); id {
 			case "failing":
 				return io.EOF

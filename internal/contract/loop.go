@@ -25,8 +25,10 @@ type Way struct {
 }
 
 const (
-	// MostTopics bounds a report and a [Loop], since each entity may have a subject of its own. AnyTopic stands for the rest.
-	MostTopics, AnyTopic = 20, "*"
+	// MostTopics bounds a report and a [Loop], since each entity may have a subject of its own.
+	MostTopics = 20
+	// AnyTopic stands for the rest.
+	AnyTopic = "*"
 	// Unseen stands in a [KeyText] for a function of the program.
 	Unseen = "func"
 	// madeFrom begins the text of keys that don't come from the setting Key.

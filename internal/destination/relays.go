@@ -98,7 +98,7 @@ func (w *Witness) Look(ctx context.Context, alone bool, topics []string) (split 
 			}
 		}
 		if differs || !recorded {
-			all.Targets = append(others, own)
+			all.Targets = slices.Concat(others, []target{own})
 		}
 		return nil
 	})
