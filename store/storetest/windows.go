@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"testing"
@@ -89,6 +90,22 @@ func windows() []fact {
 			}
 			require.NoError(t, late.Commit(t.Context()))
 			require.Equal(t, []string{"late"}, reader.payloads())
+		}},
+		{"a release makes up for a save that a stop has canceled", withUnits | withOutbox, func(t *testing.T, b bench) {
+			reader := b.reader()
+			b.commit("1", note("a", "1"))
+			cursor := reader.cursors[note("a", "").Bucket()]
+			opening, err := b.Outbox.Open(t.Context(), []string{cursor.Prev})
+			require.NoError(t, err)
+			cursor.Cur, cursor.High, cursor.Last = opening.Cur, opening.High, opening.Starts[cursor.Prev]
+			pages, err := b.Outbox.Read(t.Context(), []store.Cursor{cursor}, reader.limit)
+			require.NoError(t, err)
+			require.Len(t, pages[0].Messages, 1)
+			stopped, stop := context.WithCancel(t.Context())
+			stop()
+			_ = b.Outbox.Save(stopped, cursor.Finish()) // a store need not notice the stop
+			require.NoError(t, b.Outbox.Release(t.Context(), cursor.Finish()))
+			require.Empty(t, b.reader().payloads())
 		}},
 		{"an open unit does not delay the messages of other units", withUnits | withOutbox, func(t *testing.T, b bench) {
 			reader := b.reader()

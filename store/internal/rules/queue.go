@@ -8,8 +8,7 @@ import (
 )
 
 // Pages is for an outbox that is a queue, in which saving a cursor deletes the rows that it has passed. It remembers the
-// last page that each relay of this process has read in each bucket. It has one only while the rows that the bucket's
-// saved cursor has passed are known to be deleted. It is safe for concurrent use.
+// last page that each relay of this process has read in each bucket. It is safe for concurrent use.
 type Pages[Row any] struct {
 	mu   sync.Mutex
 	last map[owner]page[Row]
@@ -26,6 +25,7 @@ type page[Row any] struct {
 	through int64
 	final   bool
 	rows    []Row
+	unsure  bool // a save of these rows has failed
 }
 
 func (p *Pages[Row]) of(cursor store.Cursor) (last page[Row], has bool) {
@@ -50,8 +50,8 @@ func (p *Pages[Row]) set(cursor store.Cursor, last page[Row]) {
 
 // IsClean reports whether the rows that the bucket's saved cursor has passed are known to be deleted.
 func (p *Pages[Row]) IsClean(cursor store.Cursor) bool {
-	_, has := p.of(cursor)
-	return has
+	last, has := p.of(cursor)
+	return has && !last.unsure
 }
 
 // Read remembers the rows that were read from a cursor, and returns [store.Page].Through, which only counts the pages of a
@@ -74,12 +74,14 @@ func (p *Pages[Row]) PassedBy(cursor store.Cursor) []Row {
 	return nil
 }
 
-// Saved is given the result of saving a cursor that has passed rows, and of deleting them.
+// Saved is given the result of saving a cursor that has passed rows, and of deleting them. After an error it keeps the rows: a relay
+// whose stop has canceled a save releases the bucket with the same cursor, and the next owner would publish them again.
 func (p *Pages[Row]) Saved(cursor store.Cursor, err error) {
 	if err == nil {
 		p.set(cursor, page[Row]{})
-	} else if p.IsClean(cursor) {
-		p.Forget(cursor.Relay, cursor.Bucket, 0)
+	} else if last, has := p.of(cursor); has {
+		last.unsure = true
+		p.set(cursor, last)
 	}
 }
 
