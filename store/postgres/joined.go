@@ -14,7 +14,7 @@ import (
 
 // Joined returns a handle to give to GORM, sqlx, ent, bun or sqlc in place of the pool. A statement that has a handler's context, or
 // one derived from it, runs in that handler's transaction. Any other runs on the pool, so one repository serves handlers and HTTP.
-// Use the pool for [sql.Conn.Raw]. A limit that is set on the handle is moved to the pool, unless that has its own; this is logged.
+// Use the pool for [sql.Conn.Raw] and for limits. SetMaxOpenConns on the handle limits only the statements outside of handlers, and is logged.
 // Closing the handle leaves the pool open.
 //
 // In a handler:
@@ -35,7 +35,6 @@ import (
 //   - BEGIN, COMMIT or ROLLBACK as a statement, and a transaction that is still open when the handler returns
 //   - the rollback of a repository's transaction if others have written or published while it was open
 //   - a statement with the handler's context in a transaction that has begun on the pool
-//   - a text of several statements that takes and releases an advisory lock
 //   - a consumer's handler that returns nil after its context has ended, since a statement may have failed unseen
 //
 // A statement of a goroutine that outlives its handler fails with [store.ErrTxClosed], and is logged.
@@ -49,8 +48,8 @@ func (s *SQLStore) Joined() *sql.DB {
 		}
 	}
 	return joined.Open(s.pool, s.joiningOf, s.warnIfStray, func(most int) {
-		s.warnings.Log(context.Background(), s.logger, slog.LevelWarn, "limits", "a limit was set on the handle of Joined, and now applies to the pool unless that has its own",
-			"max_open_conns", most, "risk", "the checks of the pool's size at the start have not seen it",
+		s.warnings.Log(context.Background(), s.logger, slog.LevelWarn, "limits", "a limit was set on the handle of Joined, where it counts only statements outside of handlers",
+			"max_open_conns", most, "risk", "the pool keeps its own settings: by default no limit, and two idle connections",
 			"next", "call SetMaxOpenConns, SetMaxIdleConns and the like on the pool; each running handler holds one of its connections")
 	})
 }
@@ -85,6 +84,7 @@ type joining struct {
 }
 
 func (j joining) HasReturned() bool              { return j.tx.isClosed() }
+func (j joining) WarnOfLock(ctx context.Context) { j.of.warnOfLock(ctx) }
 func (j joining) Savepoints() *joined.Savepoints { return j.tx.savepoints }
 
 func (j joining) Observed() (*joined.Watch, bool) {
@@ -114,4 +114,10 @@ func (s *handles) reportLate(ctx context.Context, claim dedup.ClaimID) {
 	s.warnings.Log(ctx, s.logger, slog.LevelError, "outlives", "a statement was refused, since its handler has returned",
 		"claim", claim.String(), "risk", "what it would have written is missing",
 		"next", "wait for your goroutines in the handler, or give them a context of their own")
+}
+
+// warnOfLock does not refuse: on a pool too, such a text is one transaction, which commits after the release.
+func (s *handles) warnOfLock(ctx context.Context) {
+	s.warnings.Log(ctx, s.logger, slog.LevelWarn, "lock", "one text or batch of a handler takes and releases an advisory lock, so that is free before COMMIT",
+		"risk", "the next holder reads the old rows", "next", "use pg_advisory_xact_lock")
 }

@@ -28,41 +28,30 @@ func TestJoined_ALimitOnTheHandleDoesNotStallAHandler(t *testing.T) {
 			return insert(ctx, j.db, "o2")
 		}))
 		requests.Wait()
-		require.Equal(t, 3, j.sqlPool.Stats().MaxOpenConnections)
-		require.Zero(t, j.sqlPool.Stats().MaxIdleClosed)
 		require.Contains(t, j.log.String(), "a limit was set on the handle")
 	})
 }
 
-func TestJoined_LimitsOnTheHandleAreThoseOfThePool(t *testing.T) {
-	t.Parallel()
-	shop := open(t)
-	for name, c := range map[string]struct {
-		set  func(db *sql.DB)
-		seen func(sql.DBStats) bool
-	}{
-		"idle":      {func(db *sql.DB) { db.SetMaxIdleConns(0) }, func(s sql.DBStats) bool { return s.MaxIdleClosed > 0 }},
-		"lifetime":  {func(db *sql.DB) { db.SetConnMaxLifetime(time.Millisecond) }, func(s sql.DBStats) bool { return s.MaxLifetimeClosed > 0 }},
-		"idle time": {func(db *sql.DB) { db.SetConnMaxIdleTime(time.Millisecond) }, func(s sql.DBStats) bool { return s.MaxIdleTimeClosed > 0 }},
-	} {
-		pool := shop.sql(t, "pgx")
-		db := shop.onSQL(t, pool).Joined()
-		c.set(db)
-		require.NoError(t, db.PingContext(t.Context()))
-		await.True(t, patience, time.Millisecond, func() bool { return c.seen(pool.Stats()) }, "%s", name)
-		require.NoError(t, db.Close())
-	}
-	pool := shop.sql(t, "pgx")
-	db := shop.onSQL(t, pool).Joined()
-	defer db.Close()
-	after := func(limit int) int {
-		db.SetMaxOpenConns(limit)
-		require.NoError(t, db.PingContext(t.Context()))
-		return pool.Stats().MaxOpenConnections
-	}
-	require.Equal(t, []int{4, 8}, []int{after(4), after(8)})
-	pool.SetMaxOpenConns(20)
-	require.Equal(t, 20, after(1), "the pool's own limit stays")
+func TestJoined_ALimitOnTheHandleCountsOnlyWhatGoesToThePool(t *testing.T) {
+	onEachDriver(t, func(t *testing.T, j *joined) {
+		prepared, err := j.db.PrepareContext(t.Context(), credit)
+		require.NoError(t, err)
+		defer prepared.Close()
+		j.db.SetMaxOpenConns(1)
+		only, err := j.db.BeginTx(t.Context(), nil)
+		require.NoError(t, err)
+		for _, second := range []func(context.Context) error{j.db.PingContext, func(ctx context.Context) error { return errorOf(prepared.ExecContext(ctx)) }} {
+			short, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+			require.ErrorIs(t, second(short), context.DeadlineExceeded)
+			cancel()
+		}
+		require.NoError(t, only.Commit())
+		require.NoError(t, j.handle(func(ctx context.Context) error {
+			require.NoError(t, errorOf(j.db.ExecContext(t.Context(), `SELECT`)), "the claim's connection does not count")
+			return insert(ctx, j.db, "o1")
+		}))
+		j.has("o1")
+	})
 }
 
 func TestJoined_ErrorsNameAStatementThatItsOwnTimeoutHasCutShort(t *testing.T) {

@@ -211,12 +211,16 @@ func TestLocks_OneThatIsReleasedIsHeldUntilTheClaimEnds(t *testing.T) {
 			require.Zero(t, l.number(`SELECT pg_try_advisory_xact_lock(7)::int`), "the rollback of a repository's transaction leaves it")
 			return nil
 		})))
-		require.ErrorContains(t, inClaim(t, l.st, func(ctx context.Context) error {
-			_ = l.session(ctx, func(ask ask) error {
-				return ask(`SELECT pg_advisory_lock(7); `+credit+`; SELECT pg_advisory_unlock(7)`, nil)
-			})
-			return nil
-		}), "use pg_advisory_xact_lock")
+	})
+}
+
+func TestLocks_OneTextThatTakesAndReleasesRunsAndIsLogged(t *testing.T) {
+	onEachDriver(t, func(t *testing.T, j *joined) {
+		require.NoError(t, j.handle(func(ctx context.Context) error {
+			return errorOf(j.db.ExecContext(ctx, `SELECT pg_advisory_lock(7); INSERT INTO invoices VALUES ('o1', 1); SELECT pg_advisory_unlock(7)`))
+		}))
+		j.has("o1")
+		require.Contains(t, j.log.String(), "use pg_advisory_xact_lock")
 	})
 }
 

@@ -13,6 +13,7 @@ type conn struct {
 	*connector
 	// pinned is its connection of the pool, once it has needed one.
 	pinned *sql.Conn
+	seat   chan struct{} // the seats of which it has one
 	// handler is the last whose context it has seen. Statements without a context follow it.
 	handler  Handler
 	prepared []*stmt
@@ -52,9 +53,7 @@ type session interface {
 
 // route sets c.handler for the next statement: nil means the pool.
 func (c *conn) route(ctx context.Context) error {
-	if c.handle.Stats().MaxOpenConnections > 0 { // then Connect may never be called again
-		c.moveLimits()
-	}
+	c.takeLimit()
 	switch found := c.handlerOf(ctx); {
 	case c.lent:
 	case c.onPool != nil && found != nil, c.inHandler != nil && found != nil && found.Savepoints() != c.handler.Savepoints():
@@ -91,6 +90,9 @@ func (c *conn) run(ctx context.Context, query string, statement func(on session)
 func (c *conn) onPinned(ctx context.Context, statement func() error) (err error) {
 	if c.pinned != nil {
 		return statement()
+	}
+	if err := c.awaitSeat(ctx); err != nil {
+		return err
 	}
 	for left := -1; ; left-- {
 		if c.pinned, err = c.pool.Conn(ctx); err != nil {
@@ -225,6 +227,9 @@ func (c *conn) IsValid() bool {
 	}
 	if c.pinned != nil {
 		_ = c.pinned.Close() // gives it back
+	}
+	if c.seat != nil {
+		<-c.seat
 	}
 	*c = conn{connector: c.connector}
 	return true

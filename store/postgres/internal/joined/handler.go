@@ -31,6 +31,8 @@ type HandlerOn[T Execer] interface {
 	HasReturned() bool
 	// Observed returns no watch except in observe mode. There, statements run on the pool unless joins is true.
 	Observed() (watch *Watch, joins bool)
+	// WarnOfLock logs an advisory lock that can't be kept until COMMIT.
+	WarnOfLock(ctx context.Context)
 	// Savepoints are the same for all handlers of a batch.
 	Savepoints() *Savepoints
 }
@@ -121,10 +123,10 @@ func Refuse[T Execer](ctx context.Context, of HandlerOn[T], why error) error {
 // Run runs a statement of the transaction own, or of none. plain means that it is one of the handler's own transaction; see [Lend].
 func Run[T Execer](ctx context.Context, of HandlerOn[T], own *Savepoint, plain bool, query string, statement func(T) error) error {
 	does, again := sqltext.ReadLocking(query), false
+	if does.Unseen {
+		of.WarnOfLock(ctx)
+	}
 	err := inTurn(ctx, of, own, func(tx T, all *Savepoints) error {
-		if does.Unseen {
-			return all.refuse(errLocksAtOnce)
-		}
 		return all.run(ctx, tx, own, plain, query, func() (err error) {
 			if !does.Takes && !does.Releases {
 				return statement(tx)

@@ -16,13 +16,14 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"sync"
+	"sync/atomic"
 )
 
 // mostIdle is generous: a connection of this driver holds nothing while it is idle.
 const mostIdle = 1024
 
 // Open returns the handle. find returns the handler of a context if its transaction is one of pool, and otherwise nil.
-// outside is told of each statement that goes to the pool, and limited of the pool's size after the handle was given a limit.
+// outside is told of each statement that goes to the pool, and limited of a limit that is set on the handle.
 func Open(pool *sql.DB, find func(context.Context) Handler, outside func(ctx context.Context, query string), limited func(most int)) *sql.DB {
 	c := &connector{pool: pool, find: find, outside: outside, limited: limited, shared: make(map[string]*sharedStmt)}
 	c.handle = sql.OpenDB(c)
@@ -53,14 +54,15 @@ type connector struct {
 	find         func(context.Context) Handler
 	outside      func(ctx context.Context, query string)
 	limited      func(most int)
+	// seats has a value for each session on the pool. It is nil unless the handle was given a limit.
+	seats atomic.Pointer[chan struct{}]
 
 	mu     sync.Mutex
 	shared map[string]*sharedStmt // by query
-	moved  limits
 }
 
 func (c *connector) Connect(context.Context) (driver.Conn, error) {
-	c.moveLimits()
+	c.takeLimit()
 	return &conn{connector: c}, nil
 }
 

@@ -2,7 +2,6 @@ package joined
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -25,8 +24,6 @@ var (
 	// KeepLocks makes the transaction hold each advisory lock of its session.
 	KeepLocks     = fmt.Sprintf(lockAgain, "pg_advisory_xact_lock")
 	lockInSession = fmt.Sprintf(lockAgain, "pg_advisory_lock")
-
-	errLocksAtOnce = errors.New("a text of several statements takes and releases an advisory lock, which can't be kept until COMMIT; use pg_advisory_xact_lock")
 )
 
 const (

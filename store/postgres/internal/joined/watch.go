@@ -77,8 +77,6 @@ func (w *Watch) Ran(own *Watched, query string, err error) {
 		w.Tell(errByText)
 	case said.Controls == "SAVEPOINT" && len(beside) > 0:
 		w.Tell(errNested)
-	case sqltext.ReadLocking(query).Unseen:
-		w.Tell(errLocksAtOnce)
 	}
 	for _, other := range beside {
 		other.crossed = other.crossed || err == nil && (query == published || sqltext.FirstWrite(query) != "")
