@@ -14,7 +14,7 @@ func (c *connection) Destination(ctx context.Context) destination.Broker {
 	said, _ := c.admin.BrokerMetadata(ctx)
 	return destination.Broker{
 		Kind: destination.Kafka, Hosts: destination.Hosts(strings.Join(c.config.Sink.Brokers, ",")), Cluster: said.Cluster,
-		OwnRoute: c.config.Sink.Partitioner != nil,
+		OwnPartitions: c.config.Sink.Partitioner != nil,
 	}
 }
 

@@ -30,7 +30,8 @@ func TestRelay_SendsWhereTheServicesDo(t *testing.T) {
 	}
 	require.Contains(t, relay(cli.StatusFailed, destination.Broker{Kind: destination.Kafka}), "publish to Kafka")
 	require.Contains(t, relay(cli.StatusFailed, destination.Broker{Kind: destination.RabbitMQ, OwnRoute: true}), "Sink.Route")
-	relay(0, destination.Broker{Kind: destination.RabbitMQ})
+	require.NotContains(t, relay(0, destination.Broker{Kind: destination.RabbitMQ}), "Partitioner")
+	require.Contains(t, relay(0, destination.Broker{Kind: destination.RabbitMQ, OwnPartitions: true}), "keys may go to other partitions")
 	_, there, err := channel.Get(queue.Name, true)
 	require.NoError(t, err)
 	require.True(t, there)

@@ -81,6 +81,8 @@ func Command() *cobra.Command {
 			return fmt.Errorf("the services of this database publish to %s, so their consumers would not get what goes to %s", last.Broker, at.name)
 		case last.Broker.OwnRoute:
 			return errors.New("the services of this database have a Sink.Route, Partitioner or the like of their own: start one of them to publish")
+		case last.Broker.OwnPartitions:
+			s.Note("the services of this database have a Partitioner of their own, so keys may go to other partitions and lose their order: start one of them instead")
 		}
 		if !same && at.to.HasOtherHosts(last.Broker) {
 			if err := doubtAddress(ctx, s, last.Broker, at); err != nil {
