@@ -88,7 +88,7 @@ func (p program) follow(function syntax.Function) {
 // usesPool reports whether a chain of calls reaches the database through something that can only be a pool.
 func (p program) usesPool(whole *ast.CallExpr, in *syntax.Frame) bool {
 	var methods []string
-	call, ofPgx := ast.Expr(whole), len(whole.Args) > 0 && isContext.MatchString(types.ExprString(whole.Args[0]))
+	call, ofPgx := ast.Expr(whole), len(whole.Args) > 0 && p.isContext(syntax.Value{Expr: whole.Args[0], In: in})
 	for {
 		switch part := call.(type) {
 		case *ast.CallExpr:
@@ -105,8 +105,15 @@ func (p program) usesPool(whole *ast.CallExpr, in *syntax.Frame) bool {
 	}
 }
 
+var likeContext = regexp.MustCompile(`(?i)^(\w*ctx|[\w.]*context(\.\w+)?(\(.*\))?)$`)
+
 // isContext tells Exec(ctx, …) of pgx from Exec(query) of database/sql. Both stores have a method Joined.
-var isContext = regexp.MustCompile(`(?i)^(\w*ctx|[\w.]*context(\.\w+)?\(.*\))$`)
+func (p program) isContext(of syntax.Value) bool {
+	return slices.ContainsFunc(append(p.Origins(of), of), func(one syntax.Value) bool {
+		from, _ := p.Kind(one.Expr)
+		return from == "context" || likeContext.MatchString(types.ExprString(one.Expr))
+	})
+}
 
 func (p program) isPool(of syntax.Value, by client, ofPgx bool) bool {
 	declared := func(named ast.Expr) bool {

@@ -117,10 +117,12 @@ import (
 func run(ctx context.Context, pool *pgxpool.Pool, st *postgres.Store) {
 	db := st.Joined()
 	billing, _ := consumer.New(st, consumer.Config{})
-	_ = billing.Deliver(ctx, consumer.Delivery{}, func(ctx context.Context) error {
-		db.Exec(ctx, "INSERT")
-		db.Begin(ctx)
-		pool.Exec(ctx, "UPDATE")
+	_ = billing.Deliver(ctx, consumer.Delivery{}, func(c context.Context) error {
+		db.Exec(c, "INSERT")
+		db.Begin(c)
+		pool.Exec(c, "UPDATE")
+		short, _ := context.WithCancel(c)
+		db.Exec(short, "DELETE")
 		return nil
 	})
 }`
