@@ -15,6 +15,7 @@ import (
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/reach"
 	"github.com/oncebox/oncebox/internal/text/mistake"
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -175,11 +176,19 @@ func (r *run) findFormerDeferrals(ctx context.Context) error {
 		case !one.hasDeferred || one.defers() || all[i].Messages == 0:
 		case r.onDemand:
 			wrong = append(wrong, fmt.Errorf("%s: it has deferred messages, which a function would not retry: first run it as a service with NoDefer until they are gone", mistake.Consumer(one.name)))
+		case r.hasObserved(ctx, one.name): // they have come since, and a refusal would only add an outage
+			r.config.Logger.WarnContext(ctx, "consumer has deferred messages, which wait until it enforces again", "consumer", one.name)
 		default:
 			wrong = append(wrong, fmt.Errorf("%s: Mode: it has deferred messages, which Observe would not retry: first run it with NoDefer until they are gone", mistake.Consumer(one.name)))
 		}
 	}
 	return errors.Join(wrong...)
+}
+
+// hasObserved reports whether a consumer is known to have started in observe mode the last time too.
+func (r *run) hasObserved(ctx context.Context, name string) bool {
+	all, err := triage.ContractsOf(ctx, r.db.roles)
+	return err == nil && all[name] != nil && all[name].Observer != nil
 }
 
 func (r *run) connect(ctx context.Context) error {

@@ -17,7 +17,10 @@ import (
 	"github.com/oncebox/oncebox/consumer/webhook"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/lifecycle"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/triage"
+	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 )
 
@@ -237,7 +240,7 @@ func TestDeliver_InObserveModeRunsEachCallOnceAndReturnsTheHandlersOwnError(t *t
 			}
 			<-release
 			return nil
-		}, func(c *oncebox.Settings) { c.Mode = dedup.Observe }))
+		}, observing))
 		began := time.Now()
 		b.deliver("o1", "")
 		b.deliver("o1", "")
@@ -271,7 +274,7 @@ func TestDeliver_AnObserverObeysAPause(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(t *testing.T, b *bed) {
 		b.start(b.service("billing", b.billing))()
-		b.start(b.service("billing", b.billing, func(c *oncebox.Settings) { c.Mode = dedup.Observe }))
+		b.start(b.service("billing", b.billing, observing))
 		pause := lifecycle.Order{Consumer: "billing", Who: "ann", Why: "a test", Now: time.Now()}
 		_, err := lifecycle.Pause(t.Context(), roles.Of(b.store), pause)
 		require.NoError(t, err)
@@ -287,10 +290,65 @@ func TestDeliver_AnObserverObeysAPause(t *testing.T) {
 	})
 }
 
+func observing(c *oncebox.Settings) { c.Mode = dedup.Observe }
+
+func TestRedrive_IsRefusedForAnObserverAndNeverKeepsItFromStarting(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T, b *bed) {
+		stop := b.start(b.service("billing", func(context.Context, string) error { return dedup.Permanent(io.EOF) }))
+		b.deliver("o1", "")
+		b.deliver("o2", "")
+		stop()
+		stop = b.start(b.service("billing", b.billing, observing))
+		redrive := repair.Redrive{Order: byAnn, Letters: repair.AsSeen(b.letters()[:1])}
+		result, err := redrive.Do(t.Context(), roles.Of(b.store))
+		require.NoError(t, err)
+		require.Len(t, result.Refused, 1)
+		require.ErrorContains(t, result.Refused[0].Err, "observe mode")
+		require.Len(t, b.letters(), 2)
+
+		redrive.Anyway = true
+		_, err = redrive.Do(t.Context(), roles.Of(b.store))
+		require.NoError(t, err)
+		stop()
+		b.start(b.service("billing", b.billing, observing))()
+		require.Contains(t, b.logged(), "wait until it enforces again")
+
+		b.start(b.service("billing", b.billing))()
+		b.redrive(b.letters()[0])
+		b.start(b.service("billing", b.billing))
+		time.Sleep(time.Minute)
+		require.ElementsMatch(t, []string{"o1", "o2"}, b.bills())
+		require.NotContains(t, b.logged(), "differs")
+	})
+}
+
+func TestRun_WarnsOfAnotherKeyThanTheOneThatWasObserved(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T, b *bed) {
+		b.start(b.service("billing", b.billing, observing))()
+		b.start(b.service("billing", b.billing, func(c *oncebox.Settings) { c.Key = consumer.JSONFields("id") }))
+		require.Contains(t, b.logged(), "in observe mode its key was")
+	})
+}
+
+func TestDeliver_ALoopThatAnOutageBlocksIsReportedAsBehind(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T, b *bed) {
+		b.start(b.service("billing", func(context.Context, string) error { return dedup.NotNow(io.EOF) }))
+		b.call(t.Context(), "billing", order("o1", "ann"))
+		time.Sleep(17 * time.Minute)
+		facts, err := triage.Gather(t.Context(), roles.Of(b.store), store.ReportsCurrent)
+		require.NoError(t, err)
+		require.Len(t, facts.Needs(), 1)
+		require.Equal(t, triage.Lagging, facts.Needs()[0].Kind)
+	})
+}
+
 func TestDeliver_ALeasedHandlerSkipsWhatWasObservedWithoutALease(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(t *testing.T, b *bed) {
-		stop := b.start(b.service("billing", b.billing, func(c *oncebox.Settings) { c.Mode = dedup.Observe }))
+		stop := b.start(b.service("billing", b.billing, observing))
 		b.deliver("o1", "")
 		stop()
 		s := b.bare()

@@ -34,6 +34,8 @@ type Contract struct {
 	Took []string `json:"took,omitempty"`
 	// OwnKeys lists each [Deployment].OwnKey with which it has started, so that a rollback is known.
 	OwnKeys []string `json:"own_keys,omitempty"`
+	// Observer is set if the last process has started in observe mode.
+	Observer *Way `json:"observer,omitempty"`
 	// Retired is when an operator has declared it out of use; zero if none has, or if it has run since.
 	Retired time.Time `json:"retired,omitzero"`
 }

@@ -24,6 +24,6 @@ type Order struct{ Who, Why string }
 func IsRefusal(err error) bool {
 	return slices.ContainsFunc([]error{
 		store.ErrChanged, store.ErrNoLetter, store.ErrClaimTaken, store.ErrKeyTaken, store.ErrMessage,
-		store.ErrNotParked, store.ErrSagaMoved, store.ErrNoSaga, saga.ErrCannotTurnBack, saga.ErrNotParked,
+		store.ErrNotParked, store.ErrSagaMoved, store.ErrNoSaga, saga.ErrCannotTurnBack, saga.ErrNotParked, errObserves,
 	}, func(refusal error) bool { return errors.Is(err, refusal) })
 }

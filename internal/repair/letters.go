@@ -124,6 +124,7 @@ type LetterRun struct {
 	seen   []store.Forecast // nil, or one for each order
 	change func(ctx context.Context, i int) error
 
+	contracts   triage.Contracts // nil unless a redrive checks them
 	sentAsNew   intentSet
 	longestKept time.Duration
 	spared      map[string]time.Time // until when, by consumer

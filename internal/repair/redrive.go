@@ -23,8 +23,9 @@ import (
 //  2. It has not changed since the operator looked; see [Letters]. No handler is working on its intent, and it can be decrypted.
 //  3. No other letter of its intent was sent as new in this run.
 //  4. A relay is alive, unless the letter goes through the database, or Anyway is set.
+//  5. If it goes through the database, its consumer is not in observe mode, unless Anyway is set.
 //
-// The store checks 1 and 2 in the transaction of the redrive, by MayRedrive in store/internal/rules. This file checks 3 and 4.
+// The store checks 1 and 2 in the transaction of the redrive, by MayRedrive in store/internal/rules. This file checks the rest.
 // [Reconcile] sends the letters that it has released as with Anyway.
 type Redrive struct {
 	Order
@@ -33,7 +34,7 @@ type Redrive struct {
 	To string
 	// AsNew repeats an effect that is there: a customer may be charged twice.
 	AsNew bool
-	// Anyway leaves the messages in the outbox until a relay starts.
+	// Anyway leaves the messages in the outbox until a relay starts, or deferred until their consumer enforces.
 	Anyway bool
 }
 
@@ -56,8 +57,11 @@ func (a Redrive) Start(ctx context.Context, st *roles.Store, dry bool) (*LetterR
 	run.change = func(ctx context.Context, i int) error {
 		return run.redrive(ctx, i, store.RedriveOrder{LetterOrder: run.orders[i], Topic: a.To, AsNew: a.AsNew, Dry: dry})
 	}
-	if dry || a.Anyway {
+	if a.Anyway {
 		return run, nil
+	}
+	if run.contracts, err = triage.ContractsOf(ctx, st); dry || err != nil {
+		return run, err
 	}
 	return run, run.checkRelay(ctx, a.To)
 }
@@ -70,6 +74,9 @@ func (r *LetterRun) redrive(ctx context.Context, i int, order store.RedriveOrder
 	}
 	if r.sentAsNew[one.Letter.ClaimID] {
 		return errSentAsNew
+	}
+	if !IsPublished(one, order.Topic) && r.contracts[one.Letter.Consumer.Name].OnlyObserves(time.Now()) {
+		return errObserves
 	}
 	if err := r.prepareReaders(ctx); err != nil {
 		return err
@@ -113,6 +120,8 @@ func (r *LetterRun) spareClaims(ctx context.Context, consumer string) error {
 
 // An intent that has run as new soon looks as it did before, and would run once more for each of its letters.
 var errSentAsNew = fmt.Errorf("%w: another of its letters is sent as new; drop this one", store.ErrClaimTaken)
+
+var errObserves = errors.New("its consumer is in observe mode, which runs no redriven message: enforce again first")
 
 type intentSet map[dedup.ClaimID]bool
 

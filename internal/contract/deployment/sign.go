@@ -41,6 +41,9 @@ func (r *Deployment) compare(ctx context.Context, all contracts, d *Consumer, no
 	verdict = own.Compare(start)
 	loop, _, _ := note.Name[contract.Loop](note.Loop + name).Find(all.records) // a damaged record shows nothing
 	own.CompareKey(&verdict, start, d.OwnKey, loop, d.BehindLoop)
+	if tried := own.Observer; tried != nil && !d.Observes && tried.KeyChange(d.OwnKey) != "" {
+		verdict.Warnings = append(verdict.Warnings, fmt.Errorf("in observe mode %s, so an observed message runs again if it returns", tried.KeyChange(d.OwnKey)))
+	}
 	_, observes := all.observers[name]
 	start.Accepts = start.Accepts || own.Last() == nil && (observes || began == contract.Lenient && all.unkept == nil) // it is not new
 	if d.Outset.Rebuilds == "" || own.Last() != nil {                                                                  // a new rebuild is meant to handle everything again
@@ -194,7 +197,8 @@ func (r *Deployment) enter(c *contract.Contract, d *Consumer, began contract.Rea
 			c.Since = now
 		}
 	}
-	if d.Observes {
+	if c.Observer = nil; d.Observes {
+		c.Observer = &contract.Way{Key: d.OwnKey}
 		return
 	}
 	own := c.Sign(d.Terms)
