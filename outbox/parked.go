@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/rounds"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -32,6 +33,7 @@ const (
 const (
 	waitsForKey   = "waits for an earlier message of its key"
 	waitsForTopic = "waits for its topic"
+	waitsForTry   = "was refused together with other messages, and is tried by itself"
 )
 
 // holdup is a worker's view of its bucket's parked messages. keys is a superset of the blocked keys in
@@ -246,12 +248,12 @@ func (w *worker) publishDue(ctx context.Context, due []store.Parked) error {
 	if probe {
 		due = due[:1]
 	}
-	batch, attempts := make([]store.Outgoing, len(due)), make([]int, len(due))
+	batch, attempts, numbers := make([]store.Outgoing, len(due)), make([]int, len(due)), make([]int64, len(due))
 	for i, one := range due {
-		batch[i], attempts[i] = one.Outgoing, one.Attempts
+		batch[i], attempts[i], numbers[i] = one.Outgoing, one.Attempts, one.Number
 		w.recall(one)
 	}
-	results, err := w.try(ctx, batch, probe)
+	results, err := w.try(ctx, batch, probe, rounds.Step{Cursor: w.cursor, Retried: numbers})
 	if err != nil {
 		return err
 	}

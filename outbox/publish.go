@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/rounds"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -36,7 +37,7 @@ func (w *worker) publish(ctx context.Context, messages []store.Outgoing) (parked
 		if probe {
 			batch = pending[:1]
 		}
-		results, err := w.try(ctx, batch, probe)
+		results, err := w.try(ctx, batch, probe, rounds.Step{})
 		if err != nil {
 			return nil, err
 		}
@@ -63,8 +64,8 @@ func (w *worker) publish(ctx context.Context, messages []store.Outgoing) (parked
 }
 
 // try sends a batch, or the single message of a probe. A sink may block a probe until the broker is
-// back, so it is cancelled when the bucket is being released.
-func (w *worker) try(ctx context.Context, batch []store.Outgoing, probe bool) ([]error, error) {
+// back, so it is cancelled when the bucket is being released. Only a joint uses step.
+func (w *worker) try(ctx context.Context, batch []store.Outgoing, probe bool, step rounds.Step) ([]error, error) {
 	batch, err := w.session.dated(ctx, batch)
 	if err != nil {
 		w.session.abandon(probe)
@@ -75,7 +76,7 @@ func (w *worker) try(ctx context.Context, batch []store.Outgoing, probe bool) ([
 		ctx, end = w.lease.untilRelease(ctx)
 		defer end()
 	}
-	results := w.send(ctx, batch)
+	results := w.send(ctx, batch, step)
 	err = checkResults(results, len(batch))
 	if err == nil && probe && results[0] != nil && w.isReleasing() { // neither message nor broker is at fault
 		w.cursor.Ahead = store.UnknownAhead // it may have been published

@@ -52,6 +52,8 @@ type session struct {
 	reshared  chan struct{} // another relay has come or gone
 	untidy    atomic.Bool   // a poll asks for tidying
 
+	joint joint
+
 	sampling sync.Mutex
 	sampled  map[string]bool // topics; nil in a visit
 
@@ -71,6 +73,7 @@ type session struct {
 	idle        map[int]store.Cursor
 	incarnation string
 	share       int
+	spent       [store.Buckets]int64 // the epoch of each bucket's last worker, if that had a joint
 }
 
 // runSession holds leases and publishes until ctx ends or something fails.
@@ -206,6 +209,9 @@ func (s *session) renew(ctx, working context.Context, fresh bool) error {
 		if one != nil && one.epoch != leased.Cursor.Epoch {
 			continue // it was given back and taken again; the old worker is about to end
 		}
+		if one == nil && leased.Cursor.Epoch > 0 && s.spent[bucket] == leased.Cursor.Epoch {
+			return errSameEpoch
+		}
 		if one == nil {
 			one = newWorker(s, leased, lease.Origin, sent)
 			one.keepUntil(sent.Add(s.config.LeaseFor)) // before it asks for its lease
@@ -261,7 +267,9 @@ func (s *session) work(ctx context.Context, one *worker) {
 	bucket := one.bucket
 	s.turn.Lock()
 	delete(s.idle, bucket)
-	delete(s.buckets, bucket)
+	if delete(s.buckets, bucket); one.joint != nil {
+		s.spent[bucket] = one.epoch
+	}
 	s.turn.Unlock()
 	switch {
 	case errors.Is(err, store.ErrLeaseLost):

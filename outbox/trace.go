@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/rounds"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -40,12 +41,16 @@ func appending(ctx context.Context, topic string) context.Context {
 }
 
 // send publishes a batch, and records each message in the trace in which it was appended.
-func (w *worker) send(ctx context.Context, batch []store.Outgoing) []error {
+func (w *worker) send(ctx context.Context, batch []store.Outgoing, step rounds.Step) (results []error) {
 	began := time.Now()
 	if len(batch) > 0 {
 		w.session.sample(batch[0].Topic)
 	}
-	results := w.session.sink.Publish(ctx, w.pageOf(restored(batch)))
+	if w.joint != nil {
+		results = w.joint(ctx, restored(batch), step)
+	} else {
+		results = w.session.sink.Publish(ctx, w.pageOf(restored(batch)))
+	}
 	if w.session.config.Tracer == nil || len(results) != len(batch) {
 		return results
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/failpoint"
+	"github.com/oncebox/oncebox/internal/rounds"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -23,8 +24,9 @@ type worker struct {
 	at      time.Time    // when that was
 	saved   store.Cursor // what renew has saved last; guarded by session.turn
 
-	cursor store.Cursor // while it is not idle
-	round  int64        // see Page.Round
+	cursor store.Cursor   // while it is not idle
+	joint  rounds.Publish // nil unless the sink stores the cursor too; see joint.go
+	round  int64          // see Page.Round
 	// unsaved means that its cursor waits for the next round. While it is idle, session.turn guards that.
 	unsaved bool
 	left    int // remaining messages that the former owner may have published; 0 if unknown
@@ -156,11 +158,16 @@ func (w *worker) quiet(ctx context.Context) (time.Duration, *store.Page, error) 
 	return max(savedAgo-age, 0), nil, err
 }
 
-// resume calls the sink's Resume until it succeeds. A failure may affect only this bucket, so it has
+// resume calls the sink's Resume, or its Join, until it succeeds. A failure may affect only this bucket, so it has
 // its own backoff, for which no other bucket waits.
 func (w *worker) resume(ctx context.Context, quiet time.Duration) error {
-	sink, ok := w.session.sink.(Resumer)
-	if !ok {
+	var begin func(context.Context, Takeover) error
+	switch sink := w.session.sink.(type) {
+	case Resumer:
+		begin = sink.Resume
+	case rounds.Joiner:
+		begin = func(ctx context.Context, _ Takeover) error { return w.join(ctx, sink) }
+	default:
 		return nil
 	}
 	for pause := w.session.outage.first; ; pause = min(2*pause, w.session.outage.longest) {
@@ -170,7 +177,7 @@ func (w *worker) resume(ctx context.Context, quiet time.Duration) error {
 		}
 		w.session.abandon(probe) // it proves nothing for messages
 		works := w.session.outage.successes()
-		err = sink.Resume(ctx, Takeover{
+		err = begin(ctx, Takeover{
 			Origin: w.origin, Bucket: w.bucket, Epoch: w.epoch, Mark: w.cursor.Mark, SavedAgo: w.took.SavedAgo + time.Since(w.at),
 			Quiet: quiet,
 		})
@@ -232,25 +239,35 @@ func (w *worker) await(ctx context.Context) (*window, error) {
 }
 
 // publishWindow publishes the current window. page is its first page, or nil if that has not been read.
-func (w *worker) publishWindow(ctx context.Context, page *store.Page) error {
-	if page == nil {
-		pages, err := w.session.store.Read(ctx, []store.Cursor{w.cursor}, w.session.limit())
-		if err != nil {
-			return err
-		}
-		page = &pages[0]
-	}
+func (w *worker) publishWindow(ctx context.Context, page *store.Page) (err error) {
 	for {
+		if page == nil {
+			pages, err := w.session.store.Read(ctx, []store.Cursor{w.cursor}, w.session.limit())
+			if err != nil {
+				return err
+			}
+			page = &pages[0]
+		}
 		failpoint.Hit(failpoint.RelayPage)
-		after := w.after(page)
-		parked, err := w.publish(ctx, page.Messages)
+		var parked []store.Parked
+		after, saved := w.after(page), false
+		if w.joint != nil {
+			parked, saved, err = w.publishJointly(ctx, page.Messages, after)
+		} else {
+			parked, err = w.publish(ctx, page.Messages)
+		}
 		if err != nil {
 			return err
 		}
 		failpoint.Hit(failpoint.RelayPublished)
 		w.inherits = w.inherits || w.cursor.Ahead < 0 && len(parked) > 0
 		w.cursor = w.marked(after)
-		if page, err = w.saveAndRead(ctx, parked); page == nil || err != nil {
+		if page = nil; !saved {
+			page, err = w.saveAndRead(ctx, parked)
+		} else if len(parked) > 0 {
+			w.tellParked(ctx, parked)
+		}
+		if w.cursor.Between() || err != nil {
 			return err
 		}
 		if w.isReleasing() {

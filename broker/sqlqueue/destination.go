@@ -2,10 +2,14 @@ package sqlqueue
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/oncebox/oncebox/internal/destination"
 	"github.com/oncebox/oncebox/internal/pgshared/beside"
+	"github.com/oncebox/oncebox/internal/pgshared/streams"
+	"github.com/oncebox/oncebox/internal/rounds"
+	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -27,4 +31,30 @@ func (c *connection) Refuse(message store.Message) error {
 		return fmt.Errorf("Topic: %w", err)
 	}
 	return nil
+}
+
+// Join asks the outbox before and after its own pool, so that a restart does not pass for another server; see [rounds.Joiner].
+func (s *sink) Join(ctx context.Context, books *rounds.Books) (rounds.Publish, error) {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	var own string
+	before, first := books.Locate(ctx)
+	err := classify(s.config.Pool.QueryRow(ctx, rounds.Locate).Scan(&own))
+	after, second := books.Locate(ctx)
+	if first != nil || second != nil || before != after {
+		return nil, errors.Join(outbox.ErrOutage, first, second)
+	}
+	if err == nil && own != after {
+		return nil, nil
+	}
+	joint := &sink{connection: s.connection, turn: s.turn, books: books}
+	if err == nil {
+		err = joint.write(ctx, writeTimeout)
+	}
+	if errors.Is(err, outbox.ErrTopicOutage) && !streams.IsLocked(err) {
+		s.logger.WarnContext(ctx, "events are published at least once, since the broker's Pool can't write to the outbox", "error", err,
+			"next", "if both are in one database, give its role what `oncebox migrate grants --for relay` prints")
+		return nil, nil
+	}
+	return joint.publish, err
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -17,6 +18,8 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/pgshared/streams"
+	"github.com/oncebox/oncebox/internal/rounds"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -28,8 +31,10 @@ const (
 	mostShared = 500
 	// mostInserted is the number of bytes from which a statement takes no further message.
 	mostInserted = 1 << 20
-	// writeTimeout bounds one transaction. A table that stays locked for longer holds up only its own topic.
+	// writeTimeout is half the time for one transaction.
 	writeTimeout = 5 * time.Second
+	// lockWait is how long a page waits for a lock, and keeps a writer from other topics. After that, all wait only sharedWait for a minute.
+	lockWait = time.Second
 	// sharedWait is how long pages wait together for a lock. Then each goes by itself, so that a locked table holds up only its own.
 	sharedWait = 50 * time.Millisecond
 )
@@ -37,23 +42,33 @@ const (
 // sink inserts the messages of an outbox into the tables of their topics.
 type sink struct {
 	*connection
-	turn    chan struct{}
-	inserts sync.Map // topic → statement
+	turn     chan struct{}
+	inserts  sync.Map      // topic → statement
+	books    *rounds.Books // nil unless it is the result of Join
+	lockedAt atomic.Int64  // when a page last gave up waiting, in Unix seconds
 
 	mu      sync.Mutex // guards waiting
 	waiting []*waitingPage
 }
 
-// waitingPage may be written by the goroutine of another page.
-type waitingPage struct {
+// part is what one bucket adds to a transaction. Only a sink with books uses its step.
+type part struct {
 	messages []store.Outgoing
-	ctx      context.Context //nolint:containedctx // its end must stop the write
-	written  chan bool
+	step     rounds.Step
 }
 
-// writeTogether lets the pages of a relay's round share a transaction. It reports whether this one is written. If not, it goes by itself.
-func (s *sink) writeTogether(ctx context.Context, page outbox.Page) bool {
-	own := &waitingPage{page.Messages, ctx, make(chan bool, 1)}
+// waitingPage may be written by the goroutine of another page.
+type waitingPage struct {
+	part
+	ctx     context.Context //nolint:containedctx // its end must stop the write
+	written chan error
+}
+
+var errAlone = errors.New("the page was not written with others")
+
+// writeTogether lets the pages of a relay's round share a transaction. After errAlone the page goes by itself.
+func (s *sink) writeTogether(ctx context.Context, page part) error {
+	own := &waitingPage{page, ctx, make(chan error, 1)}
 	s.mu.Lock()
 	s.waiting = append(s.waiting, own)
 	s.mu.Unlock()
@@ -66,7 +81,7 @@ func (s *sink) writeTogether(ctx context.Context, page outbox.Page) bool {
 		<-s.turn
 	case <-ctx.Done():
 		if s.takeWith(own, 0) != nil {
-			return false
+			return errAlone
 		}
 	}
 	return <-own.written
@@ -95,44 +110,56 @@ func (s *sink) writeWith(own *waitingPage) {
 	taken := s.takeWith(own, mostShared)
 	ctx, cancel := context.WithCancel(own.ctx)
 	defer cancel()
-	var messages []store.Outgoing
+	var parts []part
 	for _, one := range taken {
 		defer context.AfterFunc(one.ctx, cancel)()
-		messages = append(messages, one.messages...)
+		parts = append(parts, one.part)
 	}
-	written := len(taken) > 1 && s.write(ctx, sharedWait, messages...) == nil
+	err := errAlone
+	if len(taken) > 1 {
+		err = s.write(ctx, sharedWait, parts...)
+	}
+	if err != nil && (s.books == nil || isRolledBack(err)) {
+		err = errAlone
+	}
 	for _, one := range taken {
-		one.written <- written
+		one.written <- err
 	}
 }
 
 // Publish writes a page in one transaction. If a topic or a message is at fault, it writes them one by one instead.
 func (s *sink) Publish(ctx context.Context, page outbox.Page) []error {
-	if s.writeTogether(ctx, page) {
-		return make([]error, len(page.Messages))
-	}
-	var err error
-	select {
-	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
-		s.creator.EnsureAll(ctx, page)
-		err = s.write(ctx, writeTimeout, page.Messages...)
-	case <-ctx.Done():
-		err = fmt.Errorf("%w: %w", outbox.ErrOutage, context.Cause(ctx))
-	}
-	if err == nil || !errors.Is(err, outbox.ErrTopicOutage) && errors.Is(err, outbox.ErrOutage) {
-		all := make([]error, len(page.Messages))
-		for i := range all {
-			all[i] = err
+	return s.publish(ctx, page.Messages, rounds.Step{})
+}
+
+// publish is a [rounds.Publish] if the sink has books.
+func (s *sink) publish(ctx context.Context, messages []store.Outgoing, step rounds.Step) []error {
+	err := s.writeTogether(ctx, part{messages, step})
+	if errors.Is(err, errAlone) {
+		select {
+		case s.turn <- struct{}{}:
+			defer func() { <-s.turn }()
+			s.creator.EnsureAll(ctx, outbox.Page{Messages: messages})
+			err = s.writeAlone(ctx, part{messages, step})
+		case <-ctx.Done():
+			err = fmt.Errorf("%w: %w", outbox.ErrOutage, context.Cause(ctx))
 		}
-		return all
+	}
+	switch {
+	case s.books != nil && step.Retried == nil && isRolledBack(err) && !errors.Is(err, outbox.ErrFenced):
+		return slices.Repeat([]error{outbox.ErrNotTried}, len(messages))
+	case err == nil, errors.Is(err, outbox.ErrOutage), errors.Is(err, outbox.ErrFenced):
+		return slices.Repeat([]error{err}, len(messages))
 	}
 	shut := make(map[string]error)
-	return outbox.PublishChains(page.Messages, 1, func(one store.Outgoing) error {
+	return outbox.PublishChains(messages, 1, func(one store.Outgoing) error {
 		if err := shut[one.Topic]; err != nil {
 			return err
 		}
-		err := s.write(ctx, writeTimeout, one)
+		err := s.writeAlone(ctx, part{[]store.Outgoing{one}, rounds.Step{Cursor: step.Cursor, Retried: []int64{one.Number}}})
+		if table, _ := s.tableOf(one.Topic); streams.IsLocked(err) {
+			err = fmt.Errorf("table %s is locked: %w", table, err)
+		}
 		if errors.Is(err, outbox.ErrTopicOutage) || errors.Is(err, outbox.ErrOutage) {
 			shut[one.Topic] = err
 		}
@@ -140,8 +167,21 @@ func (s *sink) Publish(ctx context.Context, page outbox.Page) []error {
 	})
 }
 
-// writeSettings keeps Postgres from planning each insert for the length of its arrays.
-const writeSettings = `SELECT set_config('lock_timeout', $1, true), set_config('plan_cache_mode', 'force_generic_plan', true)`
+func (s *sink) writeAlone(ctx context.Context, page part) error {
+	wait := lockWait
+	if time.Since(time.Unix(s.lockedAt.Load(), 0)) < time.Minute {
+		wait = sharedWait
+	}
+	err := s.write(ctx, wait, page)
+	if streams.IsLocked(err) {
+		s.lockedAt.Store(time.Now().Unix())
+	}
+	return err
+}
+
+// writeSettings keeps Postgres from planning each insert for the length of its arrays. A slow insert ends at the server before the
+// transaction's time is over, so that its outcome is known.
+const writeSettings = `SELECT set_config('lock_timeout', $1, true), set_config('statement_timeout', '9s', true), set_config('plan_cache_mode', 'force_generic_plan', true)`
 
 // rows are the arguments of one insert.
 type rows struct {
@@ -159,11 +199,22 @@ func (r *rows) add(one store.Outgoing) {
 }
 
 // write inserts messages in order, all or none. Its errors are those of [outbox.Sink].
-func (s *sink) write(ctx context.Context, lockWait time.Duration, messages ...store.Outgoing) error {
+func (s *sink) write(ctx context.Context, wait time.Duration, parts ...part) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*writeTimeout)
 	defer cancel()
-	var trip pgx.Batch // runs as one transaction
-	trip.Queue(writeSettings, fmt.Sprint(lockWait.Milliseconds()))
+	var messages []store.Outgoing
+	var steps []rounds.Step
+	for _, one := range parts {
+		messages, steps = append(messages, one.messages...), append(steps, one.step)
+	}
+	trip := streams.NewTrip(writeSettings, fmt.Sprint(wait.Milliseconds()))
+	var before, after []rounds.Statement
+	if s.books != nil {
+		before, after = s.books.Around(steps)
+	}
+	for _, one := range before {
+		trip.Queue(one.SQL, one.Args...)
+	}
 	filling := make(map[string]*rows)
 	for _, one := range messages {
 		insert, err := s.insertInto(ctx, one.Topic)
@@ -175,7 +226,10 @@ func (s *sink) write(ctx context.Context, lockWait time.Duration, messages ...st
 		}
 		filling[insert].add(one)
 	}
-	err := s.config.Pool.SendBatch(ctx, &trip).Close()
+	for _, one := range after {
+		trip.Queue(one.SQL, one.Args...)
+	}
+	err := streams.Commit(ctx, s.config.Pool, trip)
 	if err != nil {
 		s.inserts.Clear() // a table may have changed
 	} else {
@@ -228,6 +282,8 @@ func classify(err error) error {
 	case err == nil:
 		return nil
 	case !refused:
+	case refusal.Code == "42704" && strings.Contains(refusal.Message, rounds.Overtaken):
+		return outbox.ErrFenced
 	case strings.HasPrefix(refusal.Code, "22"): // its text may quote the payload
 		return dedup.Permanent(fmt.Errorf("payload or ID does not fit its column (SQLSTATE %s); a column of type json takes only JSON", refusal.Code))
 	case strings.HasPrefix(refusal.Code, "23"), strings.HasPrefix(refusal.Code, "P0"), strings.HasPrefix(refusal.Code, "54"): // a constraint, a trigger, a limit
@@ -236,4 +292,10 @@ func classify(err error) error {
 		return fmt.Errorf("%w: %w", outbox.ErrTopicOutage, err)
 	}
 	return fmt.Errorf("%w: %w", outbox.ErrOutage, err)
+}
+
+// isRolledBack reports whether an error of write proves that nothing has committed. A FATAL one may follow the COMMIT.
+func isRolledBack(err error) bool {
+	refusal, refused := errors.AsType[*pgconn.PgError](err)
+	return err != nil && !errors.Is(err, outbox.ErrOutage) || refused && refusal.SeverityUnlocalized == "ERROR"
 }

@@ -1,4 +1,5 @@
-// Package rounds is how a relay saves the cursors of all its buckets at once, on a store that can.
+// Package rounds is how a relay saves the cursors of all its buckets at once, on a store that can, and in the transaction of
+// their messages, on a sink that can.
 package rounds
 
 import (
@@ -14,6 +15,7 @@ type Save func(ctx context.Context, cursors []store.Cursor) (lost []int, err err
 type Handle struct {
 	owner Holder
 	save  Save
+	books *Books
 }
 
 // Holder is whatever embeds a [Handle].
@@ -22,7 +24,7 @@ type Holder interface{ roundsHandle() *Handle }
 func (h *Handle) roundsHandle() *Handle { return h }
 
 // HandleOf returns the handle for a store, which is a pointer.
-func HandleOf(owner Holder, save Save) Handle { return Handle{owner, save} }
+func HandleOf(owner Holder, save Save) Handle { return Handle{owner: owner, save: save} }
 
 // SaveOf returns nil if of is nil, or a program's wrapper around a store. The wrapper may have a Save of its own.
 func SaveOf(of Holder) Save {

@@ -212,7 +212,9 @@ func scanLeased(scan func(...any) error, relay store.RelayID, lease *store.Lease
 // the new owner's, so it is never read. Writes that must not happen at all in that case follow holdBucket.
 //
 // Its only argument is JSON, whose length the planner does not look at. So one plan serves all calls.
-const saveCursors = `
+const saveCursors = insertCursors + ` RETURNING bucket`
+
+const insertCursors = `
 INSERT INTO oncebox.outbox_cursor (bucket, epoch, prev, cur, last_id, high_id, mark, ahead, known_at)
 SELECT given.bucket, given.epoch, given.prev, given.cur, given.last, given.high, given.mark, given.ahead, CASE
   WHEN given.ahead >= 0 THEN oncebox.clock()
@@ -227,8 +229,7 @@ FROM json_to_recordset($1::text::json) AS given (
 )
 JOIN oncebox.outbox_bucket AS held ON held.bucket = given.bucket AND held.owner = given.relay AND held.epoch = given.epoch
 WHERE pg_snapshot_xmax(coalesce(given.cur, given.prev)) <= pg_snapshot_xmax(pg_current_snapshot())
-  AND given.server IN ('',` + thisServer + `)
-RETURNING bucket`
+  AND given.server IN ('',` + thisServer + `)`
 
 // givenCursor is a row of the argument of saveCursors and readPages.
 type givenCursor struct {

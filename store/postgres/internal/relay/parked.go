@@ -52,6 +52,17 @@ ON CONFLICT DO NOTHING`
 func (s *Store) Park(ctx context.Context, cursor store.Cursor, parked []store.Parked) error {
 	held := false
 	calls := []db.Call{fence(db.Call{SQL: s.sql.parked.hold, Args: leaseArgs(cursor)}, &held), s.save(cursor)}
+	calls = append(calls, s.parking(cursor, parked)...)
+	if err := s.db.Pipeline(ctx, calls...); err != nil {
+		return db.Unavailable("park messages", err)
+	}
+	if !held {
+		return fmt.Errorf("park messages: %w", store.ErrLeaseLost)
+	}
+	return nil
+}
+
+func (s *Store) parking(cursor store.Cursor, parked []store.Parked) (calls []db.Call) {
 	for _, one := range parked {
 		var key any
 		if one.Key != "" {
@@ -64,13 +75,7 @@ func (s *Store) Park(ctx context.Context, cursor store.Cursor, parked []store.Pa
 			one.Number, one.At, db.Seconds(one.Wait), one.Dead, one.Released, one.Attempts, one.ID, one.Topic, key,
 			db.EncodeText(db.Cut(one.Error, store.MaxReasonBytes)), db.EncodeHeaders(one.Headers), db.PayloadOf(one.Message))})
 	}
-	if err := s.db.Pipeline(ctx, calls...); err != nil {
-		return db.Unavailable("park messages", err)
-	}
-	if !held {
-		return fmt.Errorf("park messages: %w", store.ErrLeaseLost)
-	}
-	return nil
+	return calls
 }
 
 func leaseArgs(c store.Cursor) []any { return []any{c.Bucket, db.UUIDOf(c.Relay), c.Epoch} }

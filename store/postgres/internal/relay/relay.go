@@ -5,7 +5,7 @@
 //
 // A message that can't be published is in parked.go: Park stores it, ReadHoldup returns it when its retry is due, and
 // Settle records the outcome. An operator makes it due at once with RetryParked in operator.go. reset.go is for a
-// database that was restored or split off.
+// database that was restored or split off, and joint.go for topics in the same database.
 package relay
 
 import (
@@ -30,17 +30,18 @@ type forRelays = rounds.Handle
 
 // statements have the schema put in. Each text is a constant above the method that runs it.
 type statements struct {
-	bucket   bucketStatements
-	window   windowStatements
-	slot     [slots]slotStatements
-	parked   parkedStatements
-	anyRelay string
+	bucket                  bucketStatements
+	window                  windowStatements
+	slot                    [slots]slotStatements
+	parked                  parkedStatements
+	anyRelay, step, retried string
 }
 
 // New returns the outbox of a database.
 func New(on *db.DB) Store {
 	ready := statements{
 		bucket: newBucketStatements(on.In), window: newWindowStatements(on.In), parked: newParkedStatements(on.In), anyRelay: on.In(anyRelay),
+		step: on.In(saveSteps), retried: on.In(removeRetried),
 	}
 	for slot := range ready.slot {
 		ready.slot[slot] = newSlotStatements(func(text string) string {
@@ -51,4 +52,6 @@ func New(on *db.DB) Store {
 }
 
 // SharesRounds lets relays save a round at once, on the store of which s is a part.
-func SharesRounds(whole rounds.Holder, s *Store) { s.forRelays = rounds.HandleOf(whole, s.saveRound) }
+func SharesRounds(whole rounds.Holder, s *Store) {
+	s.forRelays = rounds.HandleOf(whole, s.saveRound).With(rounds.Books{Locate: s.locate, Around: s.around})
+}

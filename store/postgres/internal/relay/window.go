@@ -82,7 +82,7 @@ const (
 INSERT INTO oncebox.outbox_tick (xid, last_id)
 SELECT pg_current_xact_id(), current_setting('oncebox_tick.last_id')::bigint
 WHERE NOT EXISTS (
-  SELECT FROM (SELECT last_id, at FROM oncebox.outbox_tick ORDER BY xid DESC LIMIT 1) AS latest
+  SELECT FROM (SELECT last_id, at FROM oncebox.outbox_tick` + db.ByIndex + ` ORDER BY xid DESC LIMIT 1) AS latest
   WHERE latest.last_id = current_setting('oncebox_tick.last_id')::bigint
      OR latest.last_id > current_setting('oncebox_tick.last_id')::bigint - 256 AND latest.at > clock_timestamp() - interval '900 milliseconds'
 )
