@@ -53,7 +53,6 @@ var headings = map[triage.Kind]heading{
 	triage.NoRelay:         {"No relay is alive", "outbox", "See what waits"},
 	triage.SlowOutbox:      {"The outbox is slow", "outbox", "See what waits"},
 	triage.BlockedMessages: {"Outbox messages are blocked", "outbox", "See what blocks the outbox"},
-	triage.HeldStream:      {Title: "Messages wait behind a transaction"},
 	triage.WrongClock:      {Title: "A clock is wrong"},
 	triage.Unswept:         {Title: "Clean-up is not running"},
 	triage.UnreadStream:    {Title: "Clean-up waits for a group"},

@@ -21,8 +21,9 @@ const SweepStreams SweepPart = "streams"
 // StreamState is the state of a stream. Its Name is that of its table, with the schema.
 type StreamState struct {
 	TableState
-	// HeldBy names the open transaction behind which messages wait, and HeldFor is the age of the first of them. Both
-	// are zero if none waits.
+	// HeldBy and HeldFor are always zero.
+	//
+	// Deprecated: no message waits behind an open transaction.
 	HeldBy  string
 	HeldFor time.Duration
 }

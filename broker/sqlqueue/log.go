@@ -19,18 +19,23 @@ var _ horizon.Log = (*connection)(nil)
 // Backlog has no limit, since the sweeper keeps the rows that a group has not read; see [horizon.Pausable].
 func (*connection) Backlog(context.Context, string) horizon.Backlog { return horizon.Backlog{} }
 
-// lastSkipped finds the last row that precedes both all from the time $1 on, and all that open transactions may still write.
+// lastSkipped finds the last row that precedes all from the time $1 on, the open transactions, and the last row that precedes those too.
 const lastSkipped = `
 WITH bound AS (
   (SELECT transaction_id, "offset" FROM {messages} WHERE $1::timestamptz IS NOT NULL AND created_at >= $1::timestamptz ORDER BY 1, 2 LIMIT 1)
-  UNION ALL SELECT coalesce((` + streams.OldestWriter + `), pg_snapshot_xmax(pg_current_snapshot())), 0
+  UNION ALL SELECT pg_snapshot_xmax(pg_current_snapshot()), 0
   ORDER BY 1, 2 LIMIT 1
-)
-SELECT skipped.transaction_id::text, "offset" FROM {messages} AS skipped
-WHERE (transaction_id, "offset") < ((SELECT transaction_id FROM bound), (SELECT "offset" FROM bound))
-ORDER BY skipped.transaction_id DESC, "offset" DESC LIMIT 1`
+), skipped AS NOT MATERIALIZED (
+  SELECT transaction_id, "offset" FROM {messages} WHERE (transaction_id, "offset") < ((SELECT transaction_id FROM bound), (SELECT "offset" FROM bound))
+), open AS (` + streams.Open + `)
+SELECT front.transaction_id::text::bigint, front."offset", ARRAY(SELECT id FROM open ORDER BY id), coalesce(sure.transaction_id, '0')::text, coalesce(sure."offset", 0)
+FROM (SELECT * FROM skipped ORDER BY 1 DESC, 2 DESC LIMIT 1) AS front
+LEFT JOIN (
+  SELECT * FROM skipped WHERE transaction_id < coalesce((SELECT min(id)::text::xid8 FROM open), pg_snapshot_xmax(pg_current_snapshot()))
+  ORDER BY 1 DESC, 2 DESC LIMIT 1
+) AS sure ON true`
 
-// Position is never beyond an open transaction; see [horizon.Log].
+// Position skips no row that is still to commit; see [horizon.Log].
 func (c *connection) Position(ctx context.Context, group, topic string, from time.Time) (at horizon.Position, err error) {
 	found, err := c.shapeOf(ctx, topic)
 	if errors.Is(err, errMissing) {
@@ -49,20 +54,23 @@ func (c *connection) Position(ctx context.Context, group, topic string, from tim
 }
 
 func (c *connection) positionAt(ctx context.Context, table string, since *time.Time) (at horizon.Position, err error) {
-	var offset int64
-	switch err := c.config.Pool.QueryRow(ctx, strings.ReplaceAll(lastSkipped, "{messages}", table), since).Scan(&at.Within, &offset); {
+	var transaction, last, offset int64
+	var open []int64
+	switch err := c.config.Pool.QueryRow(ctx, strings.ReplaceAll(lastSkipped, "{messages}", table), since).Scan(&transaction, &last, &open, &at.Within, &offset); {
 	case err == nil:
-		at.Offsets = map[int32]int64{0: offset}
+		at.Offsets, at.Progress = map[int32]int64{0: offset}, streams.After(nil, open, transaction, last)
 	case !errors.Is(err, pgx.ErrNoRows):
 		return at, fmt.Errorf("find the position: %w", err)
 	}
 	return at, nil
 }
 
-// moveBack sets the position of the group $1, if that is earlier.
+// moveBack sets the position of the group $1, if that is earlier. It writes the row in any case, which voids any progress beyond it.
 const moveBack = `
-UPDATE {offsets} SET last_processed_transaction_id = $2::text::xid8, offset_acked = $3
-WHERE consumer_group = $1 AND (last_processed_transaction_id, offset_acked) > ($2::text::xid8, $3)`
+UPDATE {offsets} SET (last_processed_transaction_id, offset_acked) = (
+  SELECT $2::text::xid8, $3::bigint UNION ALL SELECT last_processed_transaction_id, coalesce(offset_acked, 0) ORDER BY 1, 2 LIMIT 1
+)
+WHERE consumer_group = $1`
 
 // Rewind goes by the time. It does nothing in the service's own database, where the positions were restored too; see [horizon.Log].
 func (c *connection) Rewind(ctx context.Context, group, topic string, to horizon.Position) (begins horizon.Position, err error) {

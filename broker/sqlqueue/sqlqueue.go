@@ -1,6 +1,6 @@
 // Package sqlqueue is for services that use Postgres as their broker, and so need no other server. A topic is the table
-// watermill_<topic>, in the form of watermill-sql's streams, and a consumer is a group of its name. The relay publishes at
-// least once. It wakes the readers of all processes, each of which listens on one connection beside its pool. Rows stay
+// watermill_<topic>, in the form of watermill-sql's streams, and a consumer is a group of its name. The relay publishes
+// exactly once to the service's own database, and at least once to another. It wakes the readers of all processes, each of which listens on one connection beside its pool. Rows stay
 // until the sweeper's time limit for Streams, if that is set.
 package sqlqueue
 
@@ -67,7 +67,7 @@ type connection struct {
 	logger  *slog.Logger
 	creator topics.Creator
 	waker   *waker
-	offsets sync.Map // the quoted name of each topic's table of offsets, once it was found
+	groups  sync.Map // see groupsOf
 }
 
 func (c *connection) Close() error {

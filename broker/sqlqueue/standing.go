@@ -9,31 +9,29 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/horizon"
+	"github.com/oncebox/oncebox/internal/pgshared/streams"
 )
 
 var _ horizon.Watched = (*connection)(nil)
 
 // readStanding reads the first 10,000 unread rows, and no more. Beyond those it goes by the offsets.
-const readStanding = `
+var readStanding = `
 WITH reached AS (
-  SELECT last_processed_transaction_id AS transaction_id, coalesce(offset_acked, 0) AS "offset", true AS known FROM {offsets} WHERE consumer_group = $2
-  UNION ALL SELECT '0', 0, false
+  {groups}
+  SELECT '{0,0}'::bigint[] AS progress, 0::bigint AS "offset", false AS known
   ORDER BY known DESC LIMIT 1
 ), ahead AS (
-  SELECT count(*) AS rows, min("offset") AS first, min(created_at::timestamptz) AS oldest
-  FROM (
-    SELECT "offset", created_at FROM {messages}
-    WHERE (transaction_id, "offset") > ((SELECT transaction_id FROM reached), (SELECT "offset" FROM reached))
-    ORDER BY transaction_id, "offset" LIMIT 10000
-  ) AS page
+  SELECT count(*) AS rows, min(page."offset") AS first, min(created_at::timestamptz) AS oldest,
+         min(page."offset") FILTER (WHERE transaction_id >= progress[cardinality(progress) - 1]::text::xid8) AS beyond
+  FROM reached, LATERAL (` + streams.Unread("created_at", "10000") + `) AS page
 ), oldest AS (
   SELECT transaction_id, "offset", created_at::timestamptz FROM {messages} ORDER BY 1, 2 LIMIT 1
 )
 SELECT to_regclass($1::text)::oid::text, now(), (SELECT known FROM reached), (SELECT "offset" FROM reached), ahead.first, ahead.oldest,
        CASE WHEN ahead.rows < 10000 THEN ahead.rows
-            ELSE greatest(ahead.rows, (SELECT "offset" FROM {messages} ORDER BY transaction_id DESC, "offset" DESC LIMIT 1) - ahead.first + 1) END,
+            ELSE greatest(ahead.rows, (SELECT "offset" FROM {messages} ORDER BY transaction_id DESC, "offset" DESC LIMIT 1) - ahead.beyond + 1) END,
        coalesce((SELECT "offset" FROM oldest), 0), (SELECT created_at FROM oldest),
-       EXISTS (SELECT FROM oldest, reached WHERE (oldest.transaction_id, oldest."offset") <= (reached.transaction_id, reached."offset")),
+       EXISTS (SELECT FROM oldest, reached WHERE ARRAY[transaction_id::text::bigint, oldest."offset"] <= progress[cardinality(progress) - 1:]),
        (SELECT coalesce(pg_sequence_last_value(counter), 0)
         FROM to_regclass(pg_get_serial_sequence($1::text, 'offset')) AS counter WHERE has_sequence_privilege(counter, 'SELECT, USAGE')),
        ahead.rows = 0 AND EXISTS (
@@ -109,34 +107,42 @@ func (c *connection) look(ctx context.Context, group, topic string) (s sight, er
 	if err != nil {
 		return s, err
 	}
-	offsets, err := c.knownOffsetsOf(ctx, table, topic)
+	groups, err := c.groupsOf(ctx, table, topic)
 	if err != nil {
 		return s, err
 	}
-	sql := strings.NewReplacer("{messages}", table, "{offsets}", offsets).Replace(readStanding)
+	sql := strings.NewReplacer("{messages}", table, "{groups}", groups).Replace(readStanding)
 	err = c.config.Pool.QueryRow(ctx, sql, table, group).Scan(
 		&s.table, &s.now, &s.hasGroup, &s.acked, &s.firstUnread, &s.oldest, &s.unread, &s.first, &s.firstAt, &s.keepsRead, &s.issued, &s.isWritten, &s.hasDeleted, &s.isRewritten)
 	if err != nil {
-		c.offsets.Delete(topic)
+		c.groups.Delete(topic)
 	}
 	return s, err
 }
 
-// noOffsets stands for the table of offsets, until the first subscriber has made it.
-const noOffsets = `(SELECT ''::text AS consumer_group, 0::bigint AS offset_acked, '0'::xid8 AS last_processed_transaction_id WHERE false) AS none`
+// ownGroup is the part of readStanding that needs the tables which the first subscriber makes.
+const ownGroup = `SELECT {progress} AS progress, coalesce(offset_acked, 0) AS "offset", true AS known FROM {offsets} AS place WHERE consumer_group = $2 UNION ALL`
 
-// knownOffsetsOf is offsetsOf, but asks only until it has found the table. For a queue the error is errMissing too.
-func (c *connection) knownOffsetsOf(ctx context.Context, table, topic string) (string, error) {
-	cached, _ := c.offsets.Load(topic)
-	if offsets, ok := cached.(string); ok {
-		return offsets, nil
+// noOffsets stands for the table of offsets until then.
+const noOffsets = `(SELECT ''::text AS consumer_group, 0::bigint AS offset_acked, '0'::xid8 AS last_processed_transaction_id WHERE false)`
+
+// groupsOf returns ownGroup for a topic, and asks only until it has found those tables. For a queue the error is errMissing too.
+func (c *connection) groupsOf(ctx context.Context, table, topic string) (string, error) {
+	cached, _ := c.groups.Load(topic)
+	if groups, ok := cached.(string); ok {
+		return groups, nil
 	}
 	if found, err := c.shapeOf(ctx, topic); err != nil || !found.stream {
 		return "", cmp.Or(err, errMissing)
 	}
+	var reading string
 	offsets, err := c.offsetsOf(ctx, table, topic)
 	if offsets != "" {
-		c.offsets.Store(topic, offsets)
+		err = c.config.Pool.QueryRow(ctx, findBeside, table, "oncebox_reading").Scan(&reading)
 	}
-	return cmp.Or(offsets, noOffsets), err
+	groups := strings.NewReplacer("{progress}", streams.ProgressIn(reading), "{offsets}", cmp.Or(offsets, noOffsets)).Replace(ownGroup)
+	if reading != "" {
+		c.groups.Store(topic, groups)
+	}
+	return groups, err
 }

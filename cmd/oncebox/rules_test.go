@@ -223,7 +223,8 @@ func gaugeByRule(t *testing.T, registry *prometheus.Registry) map[string]float64
 			}
 		}
 	}
-	require.Len(t, values, len(triage.Rules))
+	require.Len(t, values, len(triage.Rules)+1)
+	require.Contains(t, values, "stream_held", "a released series stays")
 	return values
 }
 
@@ -240,7 +241,7 @@ func TestRules_EachShowsAlikeInTheLogStuckTopTheConsoleAndTheGauge(t *testing.T)
 	causes := slices.Concat(b.causesInOutbox(), b.causesInConsumers(), b.causesInJobs(), []cause{
 		{triage.WrongClock, b.sql(`UPDATE oncebox.report SET clock = clock + interval '8 days'`), nil},
 		{triage.Unswept, b.sql(`UPDATE oncebox.consumer SET since = since - interval '2 hours'`), nil},
-		b.causeInStream(), b.causeInGroup(),
+		b.causeInGroup(),
 		{triage.LongTransaction, func() { st.open = time.Hour }, nil},
 	}, b.causesInPauses())
 	var caused []triage.Kind

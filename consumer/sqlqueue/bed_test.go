@@ -73,7 +73,11 @@ func both(t *testing.T, test func(*bed)) {
 
 func setup(t *testing.T, stream bool) *bed {
 	t.Helper()
-	return &bed{t: t, db: pgtest.Open(t), stream: stream, memory: memory.New(), events: make(map[consumer.EventKind]int)}
+	open := pgtest.Open
+	if stream { // the open transactions of other tests would keep its position behind
+		open = pgtest.Alone
+	}
+	return &bed{t: t, db: open(t), stream: stream, memory: memory.New(), events: make(map[consumer.EventKind]int)}
 }
 
 func (b *bed) in(table string) string { return pgx.Identifier{b.db.Schema, table}.Sanitize() }

@@ -34,10 +34,10 @@
 //
 //   - A message is done only after its handler acked it. A group's position advances only past acked messages.
 //   - Messages in flight in one process are not delivered to another, as long as the first can renew its lease.
-//   - A program can switch between this subscriber and watermill-sql's at any time: both record progress in the
-//     same way. While both run nothing is lost, but a message may be delivered to both at once.
-//   - A stream is read only up to the oldest open write transaction in its database, which may still publish at an
-//     earlier position. Transactions in other databases do not block it.
+//   - A program can switch between this subscriber and watermill-sql's at any time: both keep the position in
+//     the same table. Nothing is lost, but a message may be delivered to both, as is one that has passed an open transaction.
+//   - A message of a stream is read as soon as it has committed, whatever else is open. If one transaction commits before
+//     another begins, its messages come first. Those of overlapping transactions may come in either order.
 //   - Close waits for running handlers and stores their acks. The remaining messages are released immediately.
 //
 // # Not promised

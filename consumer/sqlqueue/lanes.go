@@ -2,7 +2,7 @@ package sqlqueue
 
 import (
 	"context"
-	"strconv"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +14,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/pgshared/streams"
 )
 
 // gatherFor is how long a poll waits for more room in a window that is nearly full, so that it is not made for one row.
@@ -34,21 +35,22 @@ type laneReader struct {
 	leased, tidied time.Time
 }
 
-// inLane is a row with the place of the one that was read before it.
+// inLane is a row with the progress before it.
 type inLane struct {
 	*row
-	before place
+	before []int64
 }
 
 // tenure is a time in which a reader has the group's messages from its position on, without a gap.
 type tenure struct {
-	floor atomic.Pointer[place] // all up to it is finished; nil until a row is read
-	risen chan struct{}         // has a value when floor has changed
-	end   context.CancelFunc    // stops its deliveries
+	floor atomic.Pointer[[]int64] // the progress up to which all is finished; nil until a row is read
+	risen chan struct{}           // has a value when floor has changed
+	end   context.CancelFunc      // stops its deliveries
 
 	// The reader's mutex guards the rest.
-	last row  // the latest that was read, without its content
-	lost bool // the group is another reader's, or somewhere else
+	last, kept []int64 // the progress of reading, and the floor that was stored last
+	front      string  // the UUID of the highest row that was read
+	lost       bool    // the group is another reader's, or somewhere else
 }
 
 func newLaneReader(config Config, topic string, tables names, from *stream, output *subscription.Output) *laneReader {
@@ -70,12 +72,12 @@ func (r *laneReader) run(ctx, stopping, patience context.Context) {
 	talking, end := outlasting(ctx, patience)
 	defer end()
 	var stop func()
-	r.idler, stop = newIdler(ctx, r.config, r.tables, r.log)
+	r.idler, stop = newIdler(ctx, r.config, r.tables)
 	defer stop()
 	var err error
 	for stopping.Err() == nil {
 		owning, end := context.WithCancel(stopping)
-		current := &tenure{risen: make(chan struct{}, 1), end: end, last: row{place: outset}}
+		current := &tenure{risen: make(chan struct{}, 1), end: end}
 		source := r.lanes.Open(ctx, owning, patience, subscription.Hooks[inLane]{Floor: current.raise})
 		closed := make(chan struct{})
 		r.feeding.Go(func() {
@@ -101,7 +103,7 @@ func (r *laneReader) run(ctx, stopping, patience context.Context) {
 func (t *tenure) raise(one inLane, through bool) {
 	floor := one.before
 	if through {
-		floor = one.place
+		floor = one.after
 	}
 	t.floor.Store(&floor)
 	select {
@@ -125,8 +127,7 @@ func (r *laneReader) feed(talking, owning context.Context, t *tenure, source *su
 		taken, err := r.trip(talking, t, room)
 		entries := make([]subscription.Entry[inLane], len(taken))
 		for i, one := range taken {
-			transaction, _ := strconv.ParseUint(one.transaction, 10, 64) // unlike the offset it never falls
-			entries[i] = subscription.Entry[inLane]{One: one, Stamp: one.created, Place: stream.At(transaction)}
+			entries[i] = subscription.Entry[inLane]{One: one, Stamp: one.created, Place: stream.At(uint64(one.transaction))} //nolint:gosec // no ID is negative
 		}
 		source.SetKeys(entries, r.config.OrderingKey, func(one inLane) (*message.Message, bool) { return one.message(), r.stream.doubt.Load() > 0 })
 		source.Put(entries...)
@@ -182,55 +183,60 @@ func (r *laneReader) trip(ctx context.Context, t *tenure, room int) ([]inLane, e
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s, floor, now := r.stream, t.floor.Load(), time.Now()
-	holds := floor != nil && *floor != t.last.place
+	holds := floor != nil && !slices.Equal(*floor, t.last)
 	var finished []*row
-	if floor != nil && *floor != s.saved {
-		finished = []*row{{place: *floor}}
+	if floor != nil && !slices.Equal(*floor, t.kept) {
+		finished = []*row{{after: *floor}}
 	}
 	if renews := holds && now.Sub(r.leased) > r.config.Lease/3; t.lost || room == 0 && finished == nil && !renews {
 		return nil, nil
 	}
-	trip := newTrip()
-	s.settle(trip, finished, nil)
+	var last []int64
+	if holds { // otherwise another reader may have had its turn since
+		last = t.last
+	}
+	trip := s.settle(finished, nil)
 	var taken []*row
-	s.takeAfter(trip, t.last.place, holds, room, r.config.Lease, func(one *row) { taken = append(taken, one) })
+	s.takeAfter(trip, last, holds, room, r.config.Lease, func(one *row) { taken = append(taken, one) })
 	stands := true
 	if floor != nil {
-		r.askStanding(trip, t, *floor, &stands)
+		r.askStanding(trip, t, streams.Front(*floor), &stands)
 	}
 	if now.Sub(r.tidied) > r.config.Lease {
 		s.tidy(trip)
-		r.idler.askHolder(trip)
 		r.tidied = now
 	}
-	if err := send(ctx, r.config.Pool, r.log, trip); err != nil {
+	if err := send(ctx, r.config.Pool, r.log, r.tables, trip); err != nil {
 		return nil, err
 	}
-	s.stored()
+	if s.stored(); s.wrote && finished != nil {
+		t.kept = *floor
+	}
 	if r.leased = now; !stands {
 		t.lost = true
 		t.end()
 		return nil, nil
 	}
-	return t.read(s.saved, taken), nil
+	return t.read(s.start, taken), nil
 }
 
-// findStanding returns the group's position, and whether the reader may go on: no other holds the group, and the last row
+// findStanding returns the group's front, and whether the reader may go on: no other holds the group, and the highest row
 // that it has read is there still, unless the group has passed it. After a failover that has lost that row, new rows may
 // come before it.
 const findStanding = `
-SELECT last_processed_transaction_id::text, coalesce(offset_acked, 0),
+WITH reached AS MATERIALIZED (SELECT ` + streams.Progress + ` AS progress FROM {offsets} AS place WHERE consumer_group = $2::text)
+SELECT progress[cardinality(progress) - 1], progress[cardinality(progress)],
   NOT EXISTS (SELECT FROM {reading} WHERE messages = $1::text AND consumer_group = $2::text AND reader <> $3::uuid AND until > now())
-  AND ((last_processed_transaction_id, offset_acked) IS NOT DISTINCT FROM ($4::text::xid8, $5::bigint)
-    OR EXISTS (SELECT FROM {messages} WHERE transaction_id = $4::text::xid8 AND "offset" = $5::bigint AND uuid::text = $6::text))
-FROM {offsets} WHERE consumer_group = $2::text`
+  AND (progress[cardinality(progress) - 1:] = ARRAY[$4::bigint, $5::bigint]
+    OR EXISTS (SELECT FROM {messages} WHERE transaction_id = $4::bigint::text::xid8 AND "offset" = $5::bigint AND uuid::text = $6::text))
+FROM reached`
 
 // askStanding finds out whether the tenure goes on. The position is still the old one if it was locked.
-func (r *laneReader) askStanding(trip *pgx.Batch, t *tenure, floor place, stands *bool) {
-	s := r.stream
-	trip.Queue(r.standing, s.messages, s.group, s.reader, t.last.transaction, t.last.offset, t.last.uuid).Query(func(found pgx.Rows) error {
+func (r *laneReader) askStanding(trip *pgx.Batch, t *tenure, floor [2]int64, stands *bool) {
+	s, front := r.stream, streams.Front(t.last)
+	trip.Queue(r.standing, s.messages, s.group, s.reader, front[0], front[1], t.front).Query(func(found pgx.Rows) error {
 		*stands = false // if the group was deleted
-		_, err := pgx.ForEachRow(found, []any{&s.moved.transaction, &s.moved.offset, stands}, func() error {
+		_, err := pgx.ForEachRow(found, []any{&s.moved[0], &s.moved[1], stands}, func() error {
 			*stands = *stands && (s.moved == floor || s.moved == s.saved)
 			return nil
 		})
@@ -238,15 +244,17 @@ func (r *laneReader) askStanding(trip *pgx.Batch, t *tenure, floor place, stands
 	})
 }
 
-// read notes the rows of a trip. The first ones of a tenure follow the group's position.
-func (t *tenure) read(position place, taken []*row) []inLane {
-	if len(taken) > 0 && t.floor.CompareAndSwap(nil, &position) {
-		t.last.place = position
+// read notes the rows of a trip, which follow the progress start.
+func (t *tenure) read(start []int64, taken []*row) []inLane {
+	if first := start; len(taken) > 0 && t.floor.CompareAndSwap(nil, &first) {
+		t.kept = first
 	}
 	all := make([]inLane, len(taken))
 	for i, one := range taken {
-		all[i] = inLane{one, t.last.place}
-		t.last = row{place: one.place, uuid: one.uuid}
+		all[i], start, t.last = inLane{one, start}, one.after, one.after
+		if streams.Front(one.after)[0] == one.transaction {
+			t.front = one.uuid
+		}
 	}
 	return all
 }

@@ -18,14 +18,12 @@ type row struct {
 	uuid              string
 	payload, metadata []byte
 	created           time.Time
-	again             bool // it is in a queue's lease that has run out
+	after             []int64 // in a stream, the progress once it is acked; see package streams
+	again             bool    // it is in a queue's lease that has run out
 }
 
-// place is where a message is. In queues the transaction is empty.
-type place struct {
-	transaction string // a number
-	offset      int64
-}
+// place is where a message is. In queues the transaction is 0.
+type place struct{ transaction, offset int64 }
 
 // fields returns the scan targets, in the column order of the statements.
 func (r *row) fields() []any {

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/oncebox/oncebox/consumer/internal/flow"
+	"github.com/oncebox/oncebox/internal/pgshared/streams"
 )
 
 // queue is a table whose messages are acked one by one, in any order.
@@ -49,7 +50,8 @@ INSERT INTO {reading} (messages, consumer_group, reader, until, taken)
 SELECT $1::text, '', gen_random_uuid(), now() + make_interval(secs => seconds), ARRAY[nacked]
 FROM unnest($2::bigint[], $3::float8[]) AS away (nacked, seconds)`
 
-func (q *queue) settle(trip *pgx.Batch, acked []*row, nacked []nacked) {
+func (q *queue) settle(acked []*row, nacked []nacked) *pgx.Batch {
+	trip := streams.NewTrip(settings)
 	if len(acked) > 0 {
 		trip.Queue(q.ack, offsetsOf(acked))
 	}
@@ -60,6 +62,7 @@ func (q *queue) settle(trip *pgx.Batch, acked []*row, nacked []nacked) {
 		}
 		trip.Queue(q.park, q.messages, offsets, delays)
 	}
+	return trip
 }
 
 // findFirst returns the offset of the first unacked message, and the duration of the query.
@@ -109,7 +112,7 @@ WITH fresh AS (
   HAVING count(*) > 0 OR cardinality($3::bigint[]) > 0
   ON CONFLICT (messages, consumer_group, reader) DO UPDATE SET until = excluded.until, taken = excluded.taken
 )
-SELECT '', "offset", uuid, {payload}, metadata::text, created_at,
+SELECT 0, "offset", uuid, {payload}, metadata::text, created_at,
   "offset" IN (SELECT unnest(taken) FROM {reading} WHERE messages = $1::text AND until <= now())
 FROM fresh ORDER BY "offset"`
 

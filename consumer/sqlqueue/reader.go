@@ -109,7 +109,7 @@ func (r *reader) run(ctx, stopping, patience context.Context) {
 	defer end()
 	if r.table.inOrder() {
 		var stop func()
-		r.idler, stop = newIdler(ctx, r.config, r.tables, r.log)
+		r.idler, stop = newIdler(ctx, r.config, r.tables)
 		defer stop()
 	}
 
@@ -174,19 +174,15 @@ func (r *reader) trip(ctx context.Context, room int) (taken []*row, err error) {
 		return nil, nil
 	}
 	r.told = time.Now()
-	trip := newTrip()
-	r.table.settle(trip, r.acked, r.nacked)
+	trip := r.table.settle(r.acked, r.nacked)
 	tidies := r.told.Sub(r.tidied) > r.config.Lease
 	if room > 0 || renews {
 		r.table.take(trip, slices.Collect(maps.Keys(r.held)), room, r.config.Lease, func(one *row) { taken = append(taken, one) })
 		if tidies {
 			r.table.tidy(trip)
 		}
-		if tidies && r.idler != nil {
-			r.idler.askHolder(trip)
-		}
 	}
-	if err := send(ctx, r.config.Pool, r.log, trip); err != nil {
+	if err := send(ctx, r.config.Pool, r.log, r.tables, trip); err != nil {
 		return nil, err
 	}
 	r.table.stored()

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer/sqlqueue"
-	"github.com/oncebox/oncebox/internal/pgshared/streams"
 )
 
 // readFrom acks count messages, and returns their UUIDs.
@@ -150,25 +149,4 @@ func TestStream_RenumberingKeepsWhatAnOpenTransactionPublishesLater(t *testing.T
 	require.NoError(t, err)
 	require.NoError(t, tx.Commit(t.Context()))
 	require.Equal(t, []string{"slow"}, b.read("billing", 1))
-}
-
-// It runs alone, since its transaction holds up every stream of the database.
-func TestStream_NoOpenTransactionIsBlamedForRestoredRows(t *testing.T) {
-	b := setup(t, true)
-	b.make("orders")
-	b.read("billing", 0)
-	open, err := b.db.Pool.Begin(t.Context())
-	require.NoError(t, err)
-	defer func() { require.NoError(t, open.Rollback(t.Context())) }()
-	_, err = open.Exec(t.Context(), `SELECT pg_current_xact_id()`)
-	require.NoError(t, err)
-	holders := func() int64 {
-		found, err := b.db.Pool.Exec(t.Context(), strings.ReplaceAll(streams.FindHolder, "{messages}", b.in("watermill_orders")))
-		require.NoError(t, err)
-		return found.RowsAffected()
-	}
-	b.publish(0, 1)
-	require.EqualValues(t, 1, holders())
-	b.restore(1_000_000)
-	require.Zero(t, holders())
 }

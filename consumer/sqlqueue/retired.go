@@ -26,13 +26,13 @@ FROM ended`
 // endRetirement makes sweepers wait for a retired group again, and says what it may have missed.
 func endRetirement(ctx context.Context, config Config, named names, topic, offsets string) error {
 	var acked, next int64
-	trip, was := newTrip(), false
+	trip, was := streams.NewTrip(settings), false
 	trip.Queue(named.in(comeBack), offsets, config.Group).Query(func(found pgx.Rows) error {
 		ended, err := pgx.ForEachRow(found, []any{&acked, &next}, func() error { return nil })
 		was = ended.RowsAffected() > 0
 		return err
 	})
-	if err := commit(ctx, config.Pool, trip); err != nil {
+	if err := streams.Commit(ctx, config.Pool, trip); err != nil {
 		return fmt.Errorf("enter group: %w", err)
 	}
 	if !was {

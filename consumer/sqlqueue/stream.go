@@ -1,7 +1,6 @@
 package sqlqueue
 
 import (
-	"math"
 	"sync/atomic"
 	"time"
 
@@ -14,13 +13,15 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 )
 
-// stream is an ordered table. Each group has a position in it, up to which all messages are acked.
+// stream is an ordered table. Each group has a progress in it, which package streams explains.
 type stream struct {
 	messages, group, reader              string
 	check, save, taking, inherit, forget string
 	lock                                 int64
-	saved                                place // where the group is, as this reader knows
-	moved                                place // where it is when the trip is committed
+	saved                                [2]int64 // the group's front, as this reader knows
+	moved                                [2]int64 // its front when the trip is committed
+	wrote                                bool     // the trip has stored a progress
+	start                                []int64  // the progress before the rows of the trip
 
 	doubt     atomic.Int32 // see feedback.Note
 	inFlight  int32        // what doubt starts at
@@ -30,35 +31,76 @@ type stream struct {
 func newStream(named names, config Config, reader string) *stream {
 	return &stream{
 		messages: named.messages, group: config.Group, reader: reader, lock: named.lock(), inFlight: config.inFlightAtMost(),
-		check: named.in(findRestored), save: named.in(savePlace), taking: named.in(takeFromStream),
+		check: named.in(findRestored), save: named.in(saveProgress), taking: named.in(takeFromStream),
 		inherit: named.in(inheritGroup), forget: named.in(forgetIdle),
 	}
 }
 
-// outset is before all messages of a stream.
-var outset = place{"0", math.MinInt64}
+// saveProgress stores the progress $2, unless the group's front is no longer $3: an operator may have rewound it, or watermill-sql's
+// subscriber moved it, which also locks it while running. With or without $2, it closes the gaps of transactions that have ended and
+// are read.
+const saveProgress = `
+WITH stored AS MATERIALIZED (
+  SELECT place.xmin AS writer, ` + streams.Progress + ` AS was FROM {offsets} AS place WHERE consumer_group = $1
+), next AS MATERIALIZED (
+  SELECT writer, was, ARRAY(
+    SELECT number
+    FROM unnest(given) WITH ORDINALITY AS one (number, at), LATERAL (SELECT at + at % 2 - 1) AS pair (first)
+    WHERE first + 1 = cardinality(given) OR NOT pg_visible_in_snapshot(given[first]::text::xid8, pg_current_snapshot())
+       OR (SELECT true FROM {messages} WHERE transaction_id = given[first]::text::xid8 AND "offset" > given[first + 1] LIMIT 1)
+    ORDER BY at
+  ) AS progress
+  FROM stored, coalesce($2::bigint[], was) AS given
+  WHERE $2::bigint[] IS NULL OR was[cardinality(was) - 1:] = $3::bigint[]
+), moved AS (
+  UPDATE {offsets} AS place SET (last_processed_transaction_id, offset_acked) = (
+    SELECT progress[1]::text::xid8, progress[2] WHERE cardinality(progress) = 2
+    UNION ALL (
+      SELECT transaction_id, "offset" FROM {messages}
+      WHERE cardinality(progress) > 2 AND transaction_id >= last_processed_transaction_id
+        AND (transaction_id, "offset") <= (progress[1]::text::xid8, progress[2])
+      ORDER BY transaction_id DESC, "offset" DESC LIMIT 1
+    )
+    UNION ALL SELECT last_processed_transaction_id, coalesce(offset_acked, 0)
+    ORDER BY 1 DESC, 2 DESC LIMIT 1
+  )
+  FROM next
+  WHERE consumer_group = (
+    SELECT consumer_group FROM {offsets}
+    WHERE consumer_group = $1 AND xmin = (SELECT writer FROM next WHERE $2::bigint[] IS NOT NULL OR progress <> was)
+    FOR UPDATE SKIP LOCKED
+  )
+  RETURNING ` + movedTo + `, progress, was
+), closed AS (
+  DELETE FROM {reading} WHERE messages = (SELECT name FROM moved WHERE cardinality(progress) = 2 AND cardinality(was) > 2) AND consumer_group = $1
+), noted AS (` + noteGaps + `
+)
+SELECT FROM moved`
 
-// savePlace advances the group's position unless it has been moved meanwhile, by an operator who rewinds it or by
-// watermill-sql's subscriber, which also locks it while running.
-const savePlace = `
-UPDATE {offsets} SET offset_acked = $2, last_processed_transaction_id = $3::text::xid8
-WHERE consumer_group = (
-  SELECT consumer_group FROM {offsets}
-  WHERE consumer_group = $1 AND coalesce(offset_acked, 0) = $4 AND last_processed_transaction_id = $5::text::xid8
-  FOR UPDATE SKIP LOCKED
-)`
+// noteGaps follows a statement "moved" that writes a position, and returns movedTo and a progress.
+const (
+	movedTo  = streams.AheadOf + ` AS name, consumer_group, ` + streams.Position + ` AS position`
+	noteGaps = `
+INSERT INTO {reading} (messages, consumer_group, reader, until, taken)
+SELECT name, consumer_group, '00000000-0000-0000-0000-000000000000', 'epoch', pg_current_xact_id()::text::bigint || position || progress
+FROM moved WHERE cardinality(progress) > 2
+ON CONFLICT (messages, consumer_group, reader) DO UPDATE SET taken = excluded.taken`
+)
 
-func (s *stream) settle(trip *pgx.Batch, acked []*row, _ []nacked) {
-	trip.Queue(s.check, s.group).QueryRow(s.refuseRestored) // the database may have been replaced since the last trip
-	s.moved, s.inherited = s.saved, false
-	if len(acked) == 0 {
-		return
+func (s *stream) settle(acked []*row, _ []nacked) *pgx.Batch {
+	var progress []int64
+	if s.moved, s.inherited = s.saved, false; len(acked) > 0 {
+		progress = acked[len(acked)-1].after
+		s.moved = streams.Front(progress)
 	}
-	last := acked[len(acked)-1].place
-	trip.Queue(s.save, s.group, last.offset, last.transaction, s.saved.offset, s.saved.transaction).Exec(func(pgconn.CommandTag) error {
-		s.moved = last
+	trip := streams.NewTrip(impatient)
+	trip.Queue(s.check, s.group).QueryRow(s.refuseRestored) // the database may have been replaced since the last trip
+	trip.Queue(lock, s.lock)
+	trip.Queue(s.save, s.group, progress, s.saved[:]).Exec(func(moved pgconn.CommandTag) error {
+		s.wrote = moved.RowsAffected() > 0
 		return nil
 	})
+	return trip
 }
 
 // inheritGroup removes the group's other leases that have run out, and returns whether one had messages in flight. An
@@ -69,26 +111,17 @@ WITH over AS (
 )
 SELECT EXISTS (SELECT FROM over WHERE taken <> '{}')`
 
-// takeFromStream reads from the group's position, or from ($7, $8) if that is later, unless another reader holds the
-// group.
+// takeFromStream reads beyond the progress $7, or else beyond the group's, unless another reader holds the group.
 //
-// Invariants: it runs under the advisory lock, or two readers would hold the group. And it stops at the oldest open
-// transaction of this database, which may still write messages with its lower transaction ID. Transactions of other
-// databases cannot.
-const takeFromStream = `
+// Invariants: it runs under the advisory lock, or two readers would hold the group. And the rows and the open transactions come from
+// one snapshot, or one that commits in between would be in neither.
+var takeFromStream = `
 WITH reached AS (
-  SELECT coalesce(offset_acked, 0) AS "offset", last_processed_transaction_id AS transaction_id FROM {offsets}
+  SELECT coalesce(offset_acked, 0) AS "offset", coalesce($7::bigint[], ` + streams.Progress + `) AS progress FROM {offsets} AS place
   WHERE consumer_group = $6
     AND NOT EXISTS (SELECT FROM {reading} WHERE messages = $1::text AND consumer_group = $6 AND reader <> $2::uuid AND until > now())
-), start AS (
-  SELECT transaction_id, "offset" FROM reached
-  UNION ALL SELECT $7::text::xid8, $8::bigint FROM reached
-  ORDER BY 1 DESC, 2 DESC LIMIT 1
 ), fresh AS (
-  SELECT transaction_id, "offset", uuid, payload, metadata, created_at FROM {messages}
-  WHERE (transaction_id, "offset") > ((SELECT transaction_id FROM start), (SELECT "offset" FROM start))
-    AND transaction_id < coalesce((` + streams.OldestWriter + `), pg_snapshot_xmax(pg_current_snapshot()))
-  ORDER BY transaction_id, "offset" LIMIT $4::int
+  SELECT unread.* FROM reached, LATERAL (` + streams.Unread("uuid, payload, metadata, created_at", "$4::int") + `) AS unread
 ), free AS (
   SELECT FROM {offsets} WHERE consumer_group = $6 AND EXISTS (SELECT FROM fresh) FOR UPDATE SKIP LOCKED
 ), noted AS (
@@ -100,23 +133,27 @@ WITH reached AS (
   UPDATE {reading} SET taken = '{}'
   WHERE messages = $1::text AND consumer_group = $6 AND reader = $2 AND taken <> '{}' AND NOT $3 AND NOT EXISTS (SELECT FROM free)
 )
-SELECT fresh.transaction_id::text, fresh."offset", uuid, {payload}, metadata::text, created_at::timestamptz, reached.transaction_id::text, reached."offset"
+SELECT fresh.transaction_id::text::bigint, fresh."offset", uuid, {payload}, metadata::text, created_at::timestamptz,
+       progress, ARRAY(` + streams.Open + ` ORDER BY id)
 FROM fresh, reached
 WHERE EXISTS (SELECT FROM free)
 ORDER BY fresh.transaction_id, fresh."offset"`
 
 func (s *stream) take(trip *pgx.Batch, held []int64, most int, lease time.Duration, each func(*row)) {
-	s.takeAfter(trip, outset, len(held) > 0, most, lease, each)
+	s.takeAfter(trip, nil, len(held) > 0, most, lease, each)
 }
 
-// takeAfter is take for a reader that has the messages up to last already. holds says whether any is unfinished.
-func (s *stream) takeAfter(trip *pgx.Batch, last place, holds bool, most int, lease time.Duration, each func(*row)) {
-	trip.Queue(lock, s.lock)
+// takeAfter is take for a reader that has the messages up to the progress last already, unless that is nil. holds says whether any is unfinished.
+func (s *stream) takeAfter(trip *pgx.Batch, last []int64, holds bool, most int, lease time.Duration, each func(*row)) {
 	trip.Queue(s.inherit, s.messages, s.group, s.reader).QueryRow(func(found pgx.Row) error { return found.Scan(&s.inherited) })
-	trip.Queue(s.taking, s.messages, s.reader, holds, most, lease.Seconds(), s.group, last.transaction, last.offset).Query(func(found pgx.Rows) error {
+	trip.Queue(s.taking, s.messages, s.reader, holds, most, lease.Seconds(), s.group, last).Query(func(found pgx.Rows) error {
 		var one row
-		_, err := pgx.ForEachRow(found, append(one.fields(), &s.moved.transaction, &s.moved.offset), func() error {
+		var open []int64
+		_, err := pgx.ForEachRow(found, append(one.fields(), &s.start, &open), func() error {
 			taken := one
+			if taken.after = streams.After(s.start, open, one.transaction, one.offset); last == nil {
+				s.moved = streams.Front(s.start)
+			}
 			each(&taken)
 			return nil
 		})

@@ -1,7 +1,6 @@
 package sqlqueue_test
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"sync"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/sqlqueue"
-	"github.com/oncebox/oncebox/internal/testing/pgtest"
 )
 
 func TestSubscriber_EachMessageGoesToOneOfSeveralProcesses(t *testing.T) {
@@ -240,32 +238,4 @@ func TestSubscriber_HandlerThatNeverEnds(t *testing.T) {
 		again.Ack()
 		b.settled()
 	})
-}
-
-func TestSubscriber_StreamWaitsForTransactionsOfItsDatabaseOnly(t *testing.T) {
-	t.Parallel()
-	b := setup(t, true)
-	b.make("orders")
-	elsewhere, err := pgtest.Migrated(t).Pool.Begin(t.Context())
-	require.NoError(t, err)
-	defer elsewhere.Rollback(context.WithoutCancel(t.Context()))
-	_, err = elsewhere.Exec(t.Context(), `SELECT pg_current_xact_id()`)
-	require.NoError(t, err)
-	b.publish(0, 1)
-	var done looks
-	b.route(b.subscriber(b.counting(&done)), b.billing().Middleware(note))
-	b.settled()
-
-	here, err := b.db.Pool.Begin(t.Context())
-	require.NoError(t, err)
-	_, err = here.Exec(t.Context(), `SELECT pg_current_xact_id()`)
-	require.NoError(t, err)
-	b.publish(2, 1)
-	done.wait(t)
-	require.Len(t, b.noted(), 1, "the transaction that began before may still publish")
-	_, err = here.Exec(t.Context(), `INSERT INTO `+b.in("watermill_orders")+` (uuid, metadata, transaction_id) VALUES ('order-1', '{"order_id": "order-1"}', pg_current_xact_id())`)
-	require.NoError(t, err)
-	require.NoError(t, here.Commit(t.Context()))
-	b.settled()
-	require.Equal(t, numbered(3), b.noted())
 }

@@ -1,6 +1,7 @@
 package sqlqueue
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,8 +29,8 @@ func isMissing(err error) bool { return errors.Is(err, errMissing) }
 
 // table is the table of a topic: a stream or a queue.
 type table interface {
-	// settle stores the acks, in order, and delays the nacked messages.
-	settle(trip *pgx.Batch, acked []*row, nacked []nacked)
+	// settle begins a trip, which stores the acks, in order, and delays the nacked messages.
+	settle(acked []*row, nacked []nacked) *pgx.Batch
 	// take leases up to most messages and passes them to each. It also renews the lease of those in held.
 	take(trip *pgx.Batch, held []int64, most int, lease time.Duration, each func(*row))
 	// tidy deletes the leases that have run out, unless the next reader of their messages has yet to see them.
@@ -136,38 +137,32 @@ func enter(ctx context.Context, config Config, named names, reader string) (tabl
 	if err := prepare(ctx, config.Pool, named.offsets, makeOffsets); err != nil {
 		return nil, err
 	}
-	at, err := firstPlace(ctx, config.Pool, named)
+	at := feedback.SubscriptionOf(ctx).Position
+	_, err := config.Pool.Exec(ctx, named.in(enterGroup), pgx.QueryExecModeExec, config.Group, cmp.Or(at.Within, "0"), at.Offsets[0], at.Progress)
 	if err != nil {
 		return nil, fmt.Errorf("enter group: %w", err)
 	}
-	_, err = config.Pool.Exec(ctx, `
-INSERT INTO `+named.offsets+` (consumer_group, offset_acked, last_processed_transaction_id)
-VALUES ($1, $2, $3::text::xid8) ON CONFLICT DO NOTHING`, config.Group, at.offset, at.transaction)
-	if err != nil {
-		return nil, fmt.Errorf("enter group: %w", err)
-	}
-	found, trip := newStream(named, config, reader), newTrip()
+	found, trip := newStream(named, config, reader), streams.NewTrip(settings)
 	trip.Queue(found.check, config.Group).QueryRow(found.refuseRestored)
-	return found, commit(ctx, config.Pool, trip)
+	return found, streams.Commit(ctx, config.Pool, trip)
 }
 
-// hasRow is not prepared, so that its plan fits the table.
-const hasRow = `SELECT EXISTS (SELECT FROM {messages} WHERE transaction_id = $1::text::xid8 AND "offset" = $2)`
-
-// firstPlace returns the position of a new group. If the row after which it is to begin is gone, so are the earlier ones.
-func firstPlace(ctx context.Context, pool *pgxpool.Pool, named names) (_ place, err error) {
-	at, there := feedback.SubscriptionOf(ctx).Position, false
-	if len(at.Offsets) > 0 {
-		err = pool.QueryRow(ctx, named.in(hasRow), pgx.QueryExecModeExec, at.Within, at.Offsets[0]).Scan(&there)
-	}
-	if !there {
-		return place{"0", 0}, err
-	}
-	return place{at.Within, at.Offsets[0]}, nil
-}
+// enterGroup gives a new group the position ($2, $3) and the progress $4. If the row after which it is to begin is gone, so are the earlier
+// ones. It is not prepared, so that its plan fits the table.
+const enterGroup = `
+WITH moved AS (
+  INSERT INTO {offsets} AS place (consumer_group, last_processed_transaction_id, offset_acked)
+  SELECT $1::text, coalesce(transaction_id, '0'), coalesce("offset", 0)
+  FROM (SELECT) AS always LEFT JOIN {messages} ON transaction_id = $2::text::xid8 AND "offset" = $3::bigint
+  ON CONFLICT DO NOTHING
+  RETURNING ` + movedTo + `, (
+    SELECT given FROM (SELECT $4::bigint[] AS given) AS start, {messages}
+    WHERE transaction_id = given[cardinality(given) - 1]::text::xid8 AND "offset" = given[cardinality(given)]
+  ) AS progress
+)` + noteGaps
 
 // makeReading defines the table of leases. It has a row per reader and per delayed message, those of noteOwner,
-// and those of retired groups.
+// and those of groups that are retired, or ahead of their position.
 const makeReading = ` (
   messages       text        NOT NULL, -- their table
   consumer_group text        NOT NULL, -- empty for queues

@@ -27,8 +27,7 @@ func (lines) Debug(string, watermill.LogFields)                   {}
 func (lines) Trace(string, watermill.LogFields)                   {}
 func (l lines) With(watermill.LogFields) watermill.LoggerAdapter  { return l }
 
-// overhear moves the bed to an empty database, and returns a logger. Elsewhere, a stream would rightly log that it waits
-// for the transactions of other tests.
+// overhear moves the bed to an empty database, and returns a logger.
 func (b *bed) overhear() lines {
 	b.db = pgtest.Alone(b.t)
 	return make(lines, 100)

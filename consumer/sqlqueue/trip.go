@@ -5,10 +5,12 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ThreeDotsLabs/watermill"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
+	"github.com/oncebox/oncebox/internal/pgshared/streams"
 )
 
 // tripTimeout bounds a round trip to the database, and leaveTimeout does so during shutdown.
@@ -22,46 +24,35 @@ const (
 
 // Statements that both kinds of tables use.
 const (
-	// Invariant: each statement sees what was committed before it, whatever the session's default is.
-	begin = `BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE`
 	// settings makes COMMIT asynchronous: a server crash loses the latest acks, and their messages are redelivered.
 	// It also keeps Postgres from replanning each statement, and from scanning a whole table for a few rows, as it
 	// would with a plan made while the table was empty.
 	settings = `SELECT set_config('synchronous_commit', 'off', true), set_config('plan_cache_mode', 'force_generic_plan', true),
   set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true)`
-	lock   = `SELECT pg_advisory_xact_lock($1)`
-	giveUp = `DELETE FROM {reading} WHERE messages = $1 AND reader = $2`
+	// impatient is for the poll of a stream, so that a locked table keeps no connection from other topics. lock ends it.
+	impatient = settings + `, set_config('lock_timeout', '250', true)`
+	lock      = `SELECT set_config('lock_timeout', NULL, true), pg_advisory_xact_lock($1)`
+	giveUp    = `DELETE FROM {reading} WHERE messages = $1 AND reader = $2`
 )
-
-// newTrip begins a transaction that takes one round trip.
-func newTrip() *pgx.Batch {
-	trip := &pgx.Batch{}
-	trip.Queue(begin)
-	trip.Queue(settings)
-	return trip
-}
-
-// commit sends a trip.
-func commit(ctx context.Context, pool *pgxpool.Pool, trip *pgx.Batch) error {
-	trip.Queue(`COMMIT`)
-	return pool.SendBatch(ctx, trip).Close()
-}
 
 // execute runs one statement with the settings of a trip.
 func execute(ctx context.Context, pool *pgxpool.Pool, sql string, args ...any) error {
-	trip := newTrip()
+	trip := streams.NewTrip(settings)
 	trip.Queue(sql, args...)
-	return commit(ctx, pool, trip)
+	return streams.Commit(ctx, pool, trip)
 }
 
 // send commits a trip, and logs its error.
-func send(ctx context.Context, pool *pgxpool.Pool, log *subscription.Log, trip *pgx.Batch) error {
+func send(ctx context.Context, pool *pgxpool.Pool, log *subscription.Log, tables names, trip *pgx.Batch) error {
 	ctx, cancel := context.WithTimeout(ctx, tripTimeout)
 	defer cancel()
-	err := commit(ctx, pool, trip)
-	if errors.Is(err, ErrRestored) {
+	err := streams.Commit(ctx, pool, trip)
+	switch {
+	case errors.Is(err, ErrRestored):
 		log.Fault("restored", "Stream was restored from another cluster; its messages wait for the repair", err, nil)
-	} else {
+	case streams.IsLocked(err):
+		log.Fault("locked", "Table is locked, or that of its offsets or leases; its messages wait", err, watermill.LogFields{"table": tables.messages})
+	default:
 		log.Broker(err)
 	}
 	return err

@@ -346,7 +346,7 @@ groups:
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#effects-after-undoing
 
       - alert: OnceboxNeedsOperator
-        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"dead_letters|deferred_behind|deferred_long|paid_unbooked|parked_messages|paused|pause_ignored|pause_window|relays_differ|restore_open|sagas_overdue|stale_entities|wrong_clock|stream_held|stream_unread"}) > 0
+        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"dead_letters|deferred_behind|deferred_long|paid_unbooked|parked_messages|paused|pause_ignored|pause_window|relays_differ|restore_open|sagas_overdue|stale_entities|wrong_clock|stream_unread"}) > 0
         for: 15m
         labels: {severity: warn}
         annotations:

@@ -57,4 +57,6 @@ type Position struct {
 	// topic, or of that row's transaction. A topic that was made anew has another, and is read from its start.
 	Offsets map[int32]int64 `json:"offsets,omitempty"`
 	Within  string          `json:"within,omitempty"`
+	// Progress also skips the rows that had committed beyond an open transaction, on Postgres; see package streams.
+	Progress []int64 `json:"progress,omitempty"`
 }

@@ -93,8 +93,6 @@ func ForNeed(need triage.Need) NeedAdvice {
 			"Look at the broker, and at the relay's log."},
 		triage.BlockedMessages: {ListParked{}, nil,
 			"The broker has not accepted them, and later messages of their keys wait too. The relay keeps trying."},
-		triage.HeldStream: {doctor, nil,
-			"A stream is read only up to the oldest open transaction that has written. Let that finish, or end it."},
 		triage.WrongClock: {doctor, nil,
 			"If the store's clock is the wrong one, claims go that much too early, and duplicates may run."},
 		triage.Unswept: {ShowSweeps{}, []Advice{{Action: Sweep{}}},

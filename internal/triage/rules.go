@@ -41,7 +41,6 @@ const (
 	NoRelay         Kind = "no_relay"
 	SlowOutbox      Kind = "slow_outbox"
 	BlockedMessages Kind = "parked_messages"
-	HeldStream      Kind = "stream_held"
 	WrongClock      Kind = "wrong_clock"
 	Unswept         Kind = "no_sweeper"
 	UnreadStream    Kind = "stream_unread"
@@ -177,9 +176,6 @@ var Rules = []Rule{{
 	// A message that fails now and then leaves by itself.
 	Kind: BlockedMessages, After: time.Minute, Noun: "messages that can't be published", one: "message that can't be published", Urgent: true,
 	Alert: generalAlert, Runbook: "parked-messages",
-}, {
-	Kind: HeldStream, After: time.Minute, says: "its messages have waited for %s behind %s", Urgent: true,
-	Alert: generalAlert, Runbook: "long-transactions",
 }, {
 	Kind: WrongClock, After: time.Hour, says: "its clock is %s %s that of a consumer",
 	Alert: generalAlert, Runbook: "wrong-clock",

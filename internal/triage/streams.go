@@ -37,11 +37,6 @@ func (f *Facts) FindStreams(ctx context.Context, st *roles.Store) (err error) {
 }
 
 func (f Facts) ofStreams() (needs []Need) {
-	for _, one := range f.Streams {
-		if HeldStream.exceeded(one.HeldFor) {
-			needs = append(needs, HeldStream.state(one.Name, f.Whole.Now.Add(-one.HeldFor), Age(one.HeldFor), one.HeldBy))
-		}
-	}
 	for _, one := range f.Waits {
 		if waited := f.Whole.Now.Sub(one.Since); UnreadStream.exceeded(waited) && !f.Pauses.Explain(one) {
 			needs = append(needs, UnreadStream.state(one.Group, one.Since, one.Stream, Age(waited)))

@@ -2,7 +2,6 @@ package service_test
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"sync"
 	"testing"
@@ -13,9 +12,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/broker/sqlqueue"
 	"github.com/oncebox/oncebox/consumer"
 	subscriber "github.com/oncebox/oncebox/consumer/sqlqueue"
+	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 )
@@ -150,23 +151,56 @@ INSERT INTO public.watermill_offsets_orders SELECT 'slow', 1, transaction_id FRO
 	require.Len(t, b.column(`SELECT uuid FROM public.watermill_foreign`), 1, "its groups are unknown")
 }
 
-func TestStreams_OneThatWaitsNamesTheTransaction(t *testing.T) {
+func TestStreams_StartPointLagAndSweeperKnowWhatHasPassedAnOpenTransaction(t *testing.T) {
 	b := setup(t)
-	config := b.config(sqlqueue.Broker{Create: true, Subscriber: subscriber.Config{Schema: "public", Lease: time.Second}})
-	config.LookEvery = 100 * time.Millisecond
-	s := open(b, b.database(), config)
+	s := b.shop()
 	oncebox.Handle(s.Service, "billing", "orders", notePlaced)
 	s.start()
-	migration, err := b.db.Pool.Begin(t.Context())
+	late, err := b.db.Pool.Begin(t.Context())
 	require.NoError(t, err)
-	defer migration.Rollback(t.Context())
-	var id, process string
-	require.NoError(t, migration.QueryRow(t.Context(), `SELECT pg_current_xact_id()::xid::text, pg_backend_pid()::text`).Scan(&id, &process))
-	b.exec(`INSERT INTO public.watermill_orders (created_at, payload) VALUES (now() - interval '2 minutes', '{"order_id": "o1", "cents": 1}')`)
-	named := fmt.Sprintf("transaction %s (pid %s in pg_stat_activity)", id, process)
-	b.until("the subscriber and the rule name it", func() bool {
-		return strings.Contains(b.log.String(), named+" is open") && strings.Contains(b.log.String(), "behind "+named)
-	})
-	require.NoError(t, migration.Commit(t.Context()))
+	defer late.Rollback(t.Context())
+	_, err = late.Exec(t.Context(), `INSERT INTO public.watermill_orders (created_at, payload) VALUES (now() - interval '2 days', '{"order_id": "late", "cents": 1}')`)
+	require.NoError(t, err)
+	send(s, "orders", OrderPlaced{"o1", 1})
 	s.await("billing claimed", 1)
+	require.NoError(t, s.stop())
+	withMailer := func() {
+		s = b.shop()
+		oncebox.Handle(s.Service, "billing", "orders", notePlaced)
+		oncebox.Handle(s.Service, "mailer", "orders", notePlaced)
+		s.Configure(func(c *oncebox.Settings) { c.StartNow = true }, "mailer")
+		s.start()
+	}
+	withMailer()
+	require.NoError(t, s.stop())
+
+	connection, err := tables().Connect(t.Context(), broker.Service{Pool: b.db.Pool})
+	require.NoError(t, err)
+	defer connection.Close()
+	var mark horizon.Mark
+	unread := func(want int64) {
+		t.Helper()
+		groups, _, err := s.Store().(store.Grouping).StreamGroups(t.Context())
+		require.NoError(t, err)
+		require.Len(t, groups, 2)
+		for _, group := range groups {
+			stands, err := connection.(horizon.Watched).Standing(t.Context(), group.Name, "orders", mark)
+			require.NoError(t, err)
+			require.Equal(t, []int64{want, want}, []int64{group.Unread, *stands.Unread}, group.Name)
+			require.Zero(t, stands.Gap)
+			mark = stands.Mark
+		}
+	}
+	unread(0)
+	require.NoError(t, late.Commit(t.Context()))
+	swept, err := s.Store().(store.Streaming).ExpireStreams(t.Context(), store.ExpiryOrder{After: day})
+	require.NoError(t, err)
+	require.Zero(t, swept.Removed)
+	unread(1)
+	withMailer()
+	s.await("billing claimed", 1)
+	s.await("mailer claimed", 1)
+	require.NoError(t, s.stop())
+	unread(0)
+	require.Len(t, b.book(), 3)
 }

@@ -45,20 +45,19 @@ const (
 	// noGroup is a position beyond all rows.
 	noGroup = `
 SELECT ''::text AS name, ''::text AS offsets, '{}'::bigint[] AS stored, false AS reading, false AS retired,
-       pg_snapshot_xmax(pg_current_snapshot()) AS transaction_id, 0::bigint AS "offset"`
+       pg_snapshot_xmax(pg_current_snapshot()) AS transaction_id, 0::bigint AS "offset", '{}'::bigint[] AS ahead`
 	// andGroups takes a position from another cluster for the beginning: it names a later transaction than the one that
 	// wrote it, and would pass unread rows.
 	andGroups = `
 UNION ALL
-SELECT consumer_group::text, $name, ` + storedPosition + `, $reading, $retired AND NOT $reading,
+SELECT consumer_group::text, $name, ` + streams.Position + `, $reading, $retired AND NOT $reading,
        CASE WHEN last_processed_transaction_id::text::bigint > next - ((next - xmin::text::bigint) & 4294967295) THEN '0'
-       ELSE last_processed_transaction_id END, coalesce(offset_acked, 0)
+       ELSE last_processed_transaction_id END, coalesce(offset_acked, 0), $progress
 FROM (SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint) AS here (next), $table AS place`
-	storedPosition = `ARRAY[last_processed_transaction_id::text::bigint, coalesce(offset_acked, 0)]`
 
 	hasLease  = `EXISTS (SELECT FROM {reading} WHERE messages = $messages AND consumer_group = place.consumer_group AND until > now())`
 	isRetired = `EXISTS (
-  SELECT FROM {reading} WHERE messages = ` + streams.RetiredFrom + `$name AND consumer_group = place.consumer_group AND taken = ` + storedPosition + `)`
+  SELECT FROM {reading} WHERE messages = ` + streams.RetiredFrom + `$name AND consumer_group = place.consumer_group AND taken = ` + streams.Position + `)`
 )
 
 // withPositions returns the stream with a query for its offsets, which has a row for each group, and noGroup.
@@ -72,7 +71,7 @@ func (one stream) withPositions(ctx context.Context, on db.Session) (stream, err
 	for _, table := range tables {
 		one.offsets += strings.NewReplacer(
 			"$table", pgx.Identifier{one.schema, table}.Sanitize(), "$name", collated(table),
-			"$messages", collated(pgx.Identifier{one.schema, one.relation}.Sanitize()),
+			"$progress", streams.ProgressIn(one.reading), "$messages", collated(pgx.Identifier{one.schema, one.relation}.Sanitize()),
 		).Replace(groups)
 	}
 	return one, err
@@ -82,14 +81,13 @@ func (one stream) withPositions(ctx context.Context, on db.Session) (stream, err
 func collated(text string) string { return `(` + lookout.Text(text) + ` COLLATE "default")` }
 
 // listGroups counts up to $1 unread rows of each.
-const listGroups = `
+var listGroups = `
 SELECT name, stored::text || offsets, reading, retired, unread.count, unread.oldest
-FROM ({offsets}) AS place
+FROM (
+  SELECT *, CASE WHEN cardinality(ahead) > 2 THEN ahead ELSE ARRAY[transaction_id::text::bigint, "offset"] END AS progress FROM ({offsets}) AS place OFFSET 0
+) AS place
 CROSS JOIN LATERAL (
-  SELECT count(*), (array_agg(created_at::timestamptz))[1] AS oldest
-  FROM (
-    SELECT created_at FROM {messages} WHERE (transaction_id, "offset") > (place.transaction_id, place."offset") ORDER BY transaction_id, "offset" LIMIT $1::bigint
-  ) AS first
+  SELECT count(*), (array_agg(created_at::timestamptz))[1] AS oldest FROM (` + streams.Unread("created_at", "$1::bigint") + `) AS first
 ) AS unread
 WHERE offsets <> ''
 ORDER BY name COLLATE "C", offsets`

@@ -18,7 +18,6 @@ type stream struct {
 	usualOffsets     string // likewise, whether or not it is missing
 	offsets, reading string
 	marked           bool // see streams.Mark
-	mayWait          bool // the database has an open transaction that could hold it up
 }
 
 // isStream is a condition on pg_class AS class.
@@ -40,7 +39,7 @@ WITH found AS MATERIALIZED (
 SELECT format('%I.%I', nspname, relname), nspname::text, relname::text, offsets::text,
        coalesce((SELECT name FROM format('%I.%I', nspname, offsets) AS name WHERE to_regclass(name) IS NOT NULL), ''),
        coalesce((SELECT name FROM format('%I.oncebox_reading', nspname) AS name WHERE to_regclass(name) IS NOT NULL), ''),
-       obj_description(oid, 'pg_class') IS NOT DISTINCT FROM ` + streams.Mark + `, EXISTS (` + streams.OldestWriter + `),
+       obj_description(oid, 'pg_class') IS NOT DISTINCT FROM ` + streams.Mark + `,
        coalesce(CASE WHEN reltuples > 0 AND relpages > 0 THEN reltuples / relpages * (pg_relation_size(oid) / current_setting('block_size')::bigint) END,
                 pg_stat_get_live_tuples(oid))::bigint,
        pg_stat_get_dead_tuples(oid), coalesce(pg_total_relation_size(oid), 0), pg_stat_get_tuples_inserted(oid)
@@ -51,7 +50,7 @@ func (s *Store) listStreams(ctx context.Context) (all []stream, err error) {
 	err = s.db.Query(ctx, func(on db.Session) error {
 		return on.Rows(ctx, listStreams, nil, func(scan func(...any) error) error {
 			var one stream
-			err := scan(&one.Name, &one.schema, &one.relation, &one.usualOffsets, &one.offsets, &one.reading, &one.marked, &one.mayWait,
+			err := scan(&one.Name, &one.schema, &one.relation, &one.usualOffsets, &one.offsets, &one.reading, &one.marked,
 				&one.Rows, &one.DeadRows, &one.Bytes, &one.Inserted)
 			all = append(all, one)
 			return err
@@ -67,21 +66,9 @@ func (one stream) in(sql string) string {
 // Streams returns the states of the database's streams; see [store.Streaming].
 func (s *Store) Streams(ctx context.Context) ([]store.StreamState, error) {
 	all, err := s.listStreams(ctx)
-	states, calls := make([]store.StreamState, len(all)), []db.Call{{SQL: WatchSettings, Each: db.SkipRow}}
+	states := make([]store.StreamState, len(all))
 	for i, one := range all {
-		if states[i] = one.StreamState; one.mayWait && one.offsets != "" {
-			calls = append(calls, db.Call{SQL: one.in(streams.FindHolder), Each: func(scan func(...any) error) error {
-				var holder streams.Holder
-				err := scan(holder.Fields()...)
-				states[i].HeldBy, states[i].HeldFor = holder.String(), db.Duration(holder.Seconds)
-				return err
-			}})
-		}
-	}
-	if err == nil && len(calls) > 1 {
-		if err = s.db.Pipeline(ctx, calls...); errors.Is(err, store.ErrNoTables) { // one was dropped meanwhile
-			err = nil
-		}
+		states[i] = one.StreamState
 	}
 	return states, db.Unanswered("look at streams", err)
 }
