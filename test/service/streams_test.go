@@ -80,7 +80,7 @@ func TestStreams_AllIdlePartsShareOneStatement(t *testing.T) {
 	} {
 		b.until("five statements in a row ask for all parts", func() bool {
 			last := strings.Join(statements.last(5), "")
-			return strings.Count(last, ") IS TRUE") == 5*(3+3+1)
+			return strings.Count(last, ") IS TRUE") == 5*(3+3+1+1) // streams, deferrals, the relay, and pauses
 		})
 		produce()
 		b.until("all have it", func() bool { return len(b.book()) == 3*(i+1) })

@@ -10,7 +10,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/broker/sqlqueue"
 	subscriber "github.com/oncebox/oncebox/consumer/sqlqueue"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
@@ -39,9 +38,9 @@ func (b *bed) awaitRows(topic string, least int) {
 
 // sendKeyed publishes events with an ordering key each, and with the payloads "o1", "o2" and so on.
 func sendKeyed(s *shop[pgx.Tx], topic string, count int) {
-	require.NoError(s.t, s.Transact(s.t.Context(), func(ctx context.Context, _ pgx.Tx) (err error) {
+	require.NoError(s.t, pgx.BeginFunc(s.t.Context(), s.db.Pool, func(tx pgx.Tx) (err error) {
 		for i := 1; i <= count && err == nil; i++ {
-			err = oncebox.Publish(ctx, topic, fmt.Appendf(nil, `"o%d"`, i), func(m *outbox.Message) { m.Key = fmt.Sprint(topic, i) })
+			err = s.PublishTx(s.t.Context(), tx, topic, fmt.Appendf(nil, `"o%d"`, i), func(m *outbox.Message) { m.Key = fmt.Sprint(topic, i) })
 		}
 		return err
 	}))
