@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/webhook"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/lifecycle"
@@ -127,6 +128,39 @@ func TestDeliver_AHandlerThatHangsIsLoggedAndItsMessageIsNotAcked(t *testing.T) 
 		require.Empty(t, result)
 		close(release)
 		require.NoError(t, <-result)
+	})
+}
+
+func TestDeliver_WatchesALateRedeliveryBehindABacklogForKillingTheProcess(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T, b *bed) {
+		b.start(b.service("billing", func(ctx context.Context, _ string) error {
+			return b.bill(fmt.Sprint(flow.NoteOf(oncebox.MessageFrom(ctx)).MayHaveKilled()))
+		}))
+		const backlog = 300
+		first := time.Now().Add(-time.Hour)
+		for i := 1; i <= backlog; i++ {
+			delivery := order(fmt.Sprint(i), "")
+			delivery.Sent = first.Add(time.Duration(i%backlog) * time.Second)
+			require.NoError(t, b.feed.Deliver(t.Context(), "billing", delivery))
+		}
+		require.Equal(t, []string{"false", "true"}, b.bills()[backlog-2:])
+	})
+}
+
+func TestDeliver_UnreadableBytesHoldTheirKey(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T, b *bed) {
+		b.start(b.service("billing", b.billing, func(c *oncebox.Settings) { c.Key, c.Defer.OnDead = consumer.JSONFields("id"), consumer.HoldKey }))
+		b.deliver(`{"id`, "ann")
+		b.deliver(`{"id":2}`, "ann")
+		b.deliver(`{"id":3}`, "bob")
+		time.Sleep(time.Minute)
+		require.Equal(t, []string{`{"id":3}`}, b.bills())
+		_, err := repair.Drop{Order: byAnn, Letters: repair.AsSeen(b.letters())}.Do(t.Context(), roles.Of(b.store))
+		require.NoError(t, err)
+		time.Sleep(time.Minute)
+		require.Equal(t, []string{`{"id":3}`, `{"id":2}`}, b.bills())
 	})
 }
 

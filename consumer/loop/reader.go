@@ -91,13 +91,19 @@ func (r *reader) open(to broker.Subscription, told feedback.Subscription, output
 		Output: output, Log: log, Message: r.message, NackDelay: consumer.DefaultNackDelay,
 		Concurrency: concurrency, Batch: cmp.Or(to.Batch, 1), Window: subscription.DefaultWindow(leastWindow, concurrency, to.Batch),
 	}
-	r.ofOld.Store(int32(min(subscription.DefaultWindow(leastDoubt, concurrency, to.Batch), math.MaxInt32)))
-	r.ofNew.Store(r.ofOld.Load())
+	doubt, oldest := int32(min(subscription.DefaultWindow(leastDoubt, concurrency, to.Batch), math.MaxInt32)), r.began
+	r.ofNew.Store(doubt)
 	return func(ctx, stopping, patience context.Context) {
 		source := lanes.Open(ctx, stopping, patience, subscription.Hooks[*call]{Acked: func(one *call) { one.done <- nil }})
 		defer source.Close()
 		for room := source.Room(); room > 0; room = source.Room() {
 			entries := r.take(stopping, room)
+			for _, one := range entries {
+				if one.Stamp.Before(oldest) { // NATS and Pub/Sub redeliver after a timeout, behind any number of later messages
+					oldest = one.Stamp
+					r.ofOld.Store(doubt)
+				}
+			}
 			source.SetKeys(entries, to.OrderingKey, func(one *call) (*message.Message, bool) {
 				return one.message.Copy(), r.doubtOf(one).Load() > 0
 			})

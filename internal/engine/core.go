@@ -54,7 +54,7 @@ type Config struct {
 	TimedKeys, OnlyCalls bool
 	// Topics returns the topics of all messages so far, one on each line.
 	Topics func() string
-	// HoldsUnread reports whether a message that can't be read holds its ordering key under HoldKey. Nil means no.
+	// HoldsUnread reports whether a message that can't be read holds its ordering key under HoldKey. Nil means no, except behind a loop.
 	HoldsUnread func(ctx context.Context) bool
 }
 
