@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/handle"
+	"github.com/oncebox/oncebox/internal/sagas/idle"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -23,6 +24,7 @@ type Runner struct {
 	store   Store
 	roles   *roles.Store
 	known   versions
+	newest  map[string]int // version, by saga
 	config  RunnerConfig
 	voice   voice
 	pasts   map[string]*past // by saga
@@ -57,13 +59,13 @@ func NewRunner(st Store, config RunnerConfig, sagas ...Runnable) (*Runner, error
 	if err := config.validate(known); err != nil {
 		return nil, fmt.Errorf("new saga runner: %w", err)
 	}
-	r := &Runner{store: st, roles: found, known: known, config: config, pasts: make(map[string]*past)}
+	r := &Runner{store: st, roles: found, known: known, config: config, pasts: make(map[string]*past), newest: make(map[string]int)}
 	if r.sources, err = sourcesOf(known); err != nil {
 		return nil, fmt.Errorf("new saga runner: %w", err)
 	}
 	*handle.LinksOf(r) = handle.Links{Deliver: r.deliver, OrderingKey: r.orderingKey, Deadlines: known.deadlines()}
-	for _, one := range sagas {
-		r.pasts[one.runnable().name] = new(past)
+	for name, all := range known {
+		r.pasts[name], r.newest[name] = new(past), all.newest().version
 	}
 	r.Operator = Operator{sagas: st, timers: found.SagaTimers, told: r.tell, by: func(_ context.Context, current store.Saga) (*definition, error) {
 		return known.of(current)
@@ -89,12 +91,13 @@ type atHand struct {
 // a wrapper that hides the role: instances whose version no runner has are not logged then.
 func (r *Runner) Run(ctx context.Context) error {
 	taken := make(chan atHand, r.config.Concurrency*takenAhead)
+	polled := make(chan struct{}, 1)
 	var takers, workers errgroup.Group
-	takers.Go(func() error { return r.take(ctx, taken) })
+	takers.Go(func() error { return r.take(ctx, taken, polled) })
 	takers.Go(func() error { return r.workAlone(ctx) })
 	takers.Go(func() error { return r.storeRules(ctx) })
 	takers.Go(func() error { _, _ = r.restores.Read(ctx, r.roles); return nil }) // for answers; each step tries again
-	takers.Go(func() error { return r.lookForNewer(ctx) })
+	takers.Go(func() error { return r.lookForNewer(ctx, polled) })
 	for range r.config.Concurrency {
 		workers.Go(func() error {
 			for one := range taken {
@@ -109,8 +112,8 @@ func (r *Runner) Run(ctx context.Context) error {
 }
 
 // take leases due instances in batches. It takes no more than fit in the channel, since their leases run while they
-// wait.
-func (r *Runner) take(ctx context.Context, to chan<- atHand) error {
+// wait. It signals polled in each round.
+func (r *Runner) take(ctx context.Context, to chan<- atHand, polled chan<- struct{}) error {
 	rung, stop := r.store.SagasDue()
 	defer stop()
 	for pause := minPoll; ctx.Err() == nil; {
@@ -118,15 +121,19 @@ func (r *Runner) take(ctx context.Context, to chan<- atHand) error {
 			deadline.Sleep(ctx, minPoll)
 			continue
 		}
-		found := 0
-		for name := range r.known {
-			found += r.ask(ctx, name, false, cap(to)-len(to), func(one atHand) { to <- one })
+		select {
+		case polled <- struct{}{}:
+		default:
 		}
-		if found > 0 {
+		var last round
+		for name := range r.known {
+			last.add(r.ask(ctx, name, false, cap(to)-len(to), func(one atHand) { to <- one }))
+		}
+		if last.found {
 			pause = minPoll
 			continue
 		}
-		deadline.SleepOr(ctx, pause, rung)
+		r.rest(ctx, last, false, pause, rung)
 		pause = min(pause*2, r.config.PollMax)
 	}
 	return nil
@@ -136,29 +143,43 @@ func (r *Runner) take(ctx context.Context, to chan<- atHand) error {
 // the culprit.
 func (r *Runner) workAlone(ctx context.Context) error {
 	for ctx.Err() == nil {
-		found := 0
+		var last round
 		for name := range r.known {
-			found += r.ask(ctx, name, true, 1, func(one atHand) { r.work(ctx, one) })
+			last.add(r.ask(ctx, name, true, 1, func(one atHand) { r.work(ctx, one) }))
 		}
-		if found == 0 {
-			deadline.Sleep(ctx, r.config.PollMax)
+		if !last.found {
+			r.rest(ctx, last, true, r.config.PollMax, nil)
 		}
 	}
 	return nil
 }
 
+// round is what came of asking for each saga once.
+type round struct{ found, failed bool }
+
+func (r *round) add(taken int, err error) { *r = round{r.found || taken > 0, r.failed || err != nil} }
+
+// rest waits for pause. Once that has grown to PollMax, it leaves the polls to the store until an instance may be due.
+// After a failure it does not, so that the recovery is logged.
+func (r *Runner) rest(ctx context.Context, last round, suspect bool, pause time.Duration, rung <-chan struct{}) {
+	wait := idle.WaitOf(r.roles.IdleSagas)
+	if wait == nil || last.failed || pause < r.config.PollMax || !wait(ctx, r.newest, suspect, pause, rung) {
+		deadline.SleepOr(ctx, pause, rung)
+	}
+}
+
 // ask takes instances of a saga, and hands them to each.
-func (r *Runner) ask(ctx context.Context, name string, suspect bool, limit int, each func(atHand)) int {
+func (r *Runner) ask(ctx context.Context, name string, suspect bool, limit int, each func(atHand)) (int, error) {
 	since := time.Now()
 	// A cancelled call could still lease instances, which would then wait for the lease to expire.
 	taking, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTimeout)
 	defer cancel()
 	taken, err := r.store.TakeSagas(taking, store.SagaWanted{
-		Name: name, Definition: r.known[name].newest().version, Suspect: suspect, Limit: max(1, min(limit, 1000)), Lease: r.config.Lease,
+		Name: name, Definition: r.newest[name], Suspect: suspect, Limit: max(1, min(limit, 1000)), Lease: r.config.Lease,
 	})
 	r.logTaken(ctx, err)
 	for _, one := range taken {
 		each(atHand{one, since})
 	}
-	return len(taken)
+	return len(taken), err
 }

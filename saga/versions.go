@@ -104,21 +104,29 @@ func (d *definition) adopt(found store.SagaState) error {
 const longDue = time.Minute
 
 // lookForNewer logs instances whose version is newer than this runner's and that no other runner takes, as after a
-// deployment was rolled back.
-func (r *Runner) lookForNewer(ctx context.Context) error {
+// deployment was rolled back. Any due instance makes the runner poll, so there is nothing new to find until polled says so.
+func (r *Runner) lookForNewer(ctx context.Context, polled <-chan struct{}) error {
 	if r.roles.Watched == nil {
 		r.logUnwatched(ctx)
 		return nil
 	}
 	for ctx.Err() == nil {
+		settled := true
 		for name, all := range r.known {
 			first, err := r.store.ListSagas(ctx, name, store.SagasLive, 0, 1)
 			if err != nil || len(first) > 0 && first[0].Definition > all.newest().version && !r.lookAfter(ctx, first[0]) {
+				settled = false
 				continue
 			}
 			r.logTakenUp(ctx, name)
 		}
 		deadline.Sleep(ctx, r.config.LookAgain)
+		if settled {
+			select {
+			case <-polled:
+			case <-ctx.Done():
+			}
+		}
 	}
 	return nil
 }

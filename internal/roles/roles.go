@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/metered"
 	"github.com/oncebox/oncebox/internal/rounds"
+	"github.com/oncebox/oncebox/internal/sagas/idle"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -39,6 +40,7 @@ type Store struct {
 	// Sagas.
 	Sagas      store.Sagas
 	SagaTimers store.SagaTimers
+	IdleSagas  idle.Holder
 
 	// Deployments, pauses and rebuilds.
 	Contracts store.Contracts
@@ -128,6 +130,7 @@ func Of(st any) *Store {
 	s.RetryReader, _ = st.(store.RetryReader)
 	s.Sagas, _ = st.(store.Sagas)
 	s.SagaTimers, _ = st.(store.SagaTimers)
+	s.IdleSagas, _ = st.(idle.Holder)
 	s.Contracts, _ = st.(store.Contracts)
 	s.Lifecycle, _ = st.(store.Lifecycle)
 	s.Watched, _ = st.(store.Watched)

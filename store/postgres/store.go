@@ -19,6 +19,7 @@ import (
 	"github.com/oncebox/oncebox/store/postgres/internal/catalog"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 	"github.com/oncebox/oncebox/store/postgres/internal/relay"
+	"github.com/oncebox/oncebox/store/postgres/internal/sagas"
 )
 
 // DefaultSchema is where the tables live unless another schema is named: "oncebox".
@@ -217,6 +218,7 @@ func New(pool *pgxpool.Pool, config Config) (*Store, error) {
 	offer := namespace.Of(pool)
 	s.open(config, s.from, carriedOnPgx, namespace.Offer{Name: cmp.Or(config.Namespace, offer.Name), Tell: offer.Tell})
 	relay.SharesRounds(s, &s.relayPart)
+	sagas.SharesPoll(s, &s.sagaPart)
 	return s, nil
 }
 

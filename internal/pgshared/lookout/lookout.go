@@ -103,5 +103,13 @@ func ask(ctx context.Context, pool *pgxpool.Pool, all []*watch) {
 	}
 }
 
+// MayHold tests a condition once, and delays no other. It reports true if that fails.
+func MayHold(ctx context.Context, pool *pgxpool.Pool, condition string) (holds bool) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	err := pool.QueryRow(ctx, "SELECT ("+condition+") IS TRUE", pgx.QueryExecModeExec).Scan(&holds)
+	return holds || err != nil
+}
+
 // Text returns an SQL expression for a text, which is safe under any setting of the session.
 func Text(text string) string { return fmt.Sprintf("convert_from(decode('%x', 'hex'), 'UTF8')", text) }

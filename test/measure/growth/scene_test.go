@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/sagas/idle"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 )
@@ -42,6 +43,7 @@ type roles interface {
 	store.ParkedCounter
 	store.Outbox
 	store.Idling
+	idle.Holder
 	store.HoldupReader
 	store.RetryReader
 	store.Operator
@@ -315,6 +317,11 @@ func (s scene) sagas(ctx context.Context) {
 	s.endSaga(ctx, s.openSaga(ctx))
 	id := s.openSaga(ctx)
 	for _, suspect := range []bool{true, false} {
+		if wait := idle.WaitOf(s.st); wait != nil {
+			resting, stop := context.WithTimeout(ctx, 100*time.Millisecond)
+			wait(resting, map[string]int{checkout.Name: 1, quiet.Name: 1}, suspect, 20*time.Millisecond, nil)
+			stop()
+		}
 		for _, taken := range must(s.st.TakeSagas(ctx, store.SagaWanted{Name: checkout.Name, Definition: 1, Suspect: suspect, Limit: 2, Lease: time.Hour})) {
 			check(s.st.PostponeSaga(ctx, taken, time.Hour))
 		}

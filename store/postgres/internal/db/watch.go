@@ -14,3 +14,8 @@ func (d *DB) Watch(ctx context.Context, condition string, every time.Duration) (
 	}
 	return lookout.Watch(ctx, d.sharing.pool, d.In(condition), every)
 }
+
+// MayHold is [lookout.MayHold], for a caller to which Watch has given a channel.
+func (d *DB) MayHold(ctx context.Context, condition string) bool {
+	return lookout.MayHold(ctx, d.sharing.pool, d.In(condition))
+}

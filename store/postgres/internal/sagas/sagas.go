@@ -18,6 +18,7 @@ import (
 
 // Store keeps the instances of sagas. Its exported methods are public: package postgres embeds it.
 type Store struct {
+	forRunners
 	db     *db.DB
 	sql    statements
 	floors *floors
