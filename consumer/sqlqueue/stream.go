@@ -57,7 +57,7 @@ WITH stored AS MATERIALIZED (
     SELECT progress[1]::text::xid8, progress[2] WHERE cardinality(progress) = 2
     UNION ALL (
       SELECT transaction_id, "offset" FROM {messages}
-      WHERE cardinality(progress) > 2 AND transaction_id >= last_processed_transaction_id
+      WHERE cardinality(progress) > 2 AND (transaction_id, "offset") > (last_processed_transaction_id, coalesce(offset_acked, 0))
         AND (transaction_id, "offset") <= (progress[1]::text::xid8, progress[2])
       ORDER BY transaction_id DESC, "offset" DESC LIMIT 1
     )
