@@ -55,7 +55,7 @@ var layers = []*layer{
 	{
 		name: "postgres", servers: "postgres nats", programs: []programs.Program{programs.PgBouncer, programs.Git},
 		packages: `store/postgres shards test/random/differential test/random/rig/... test/random/histories/...
-			test/random/world/... test/libraries/avro test/libraries/logins test/libraries/ratelimit
+			test/random/world/... test/random/streams test/libraries/avro test/libraries/logins test/libraries/ratelimit
 			test/service/handlers test/libraries/databases/... test/libraries/appending test/faults/failover test/measure/growth`,
 		subjects: "store/postgres/... migrations " + ofEveryStore,
 	},
@@ -134,6 +134,9 @@ const ofTheService = ". broker/... internal/msgtype/... internal/contract/..."
 // ofTheLifecycle are the parts of pauses, start points and rebuilds.
 const ofTheLifecycle = "internal/lifecycle internal/standing internal/rebuild internal/contract/deployment internal/engine/feedback internal/engine/lineage.go"
 
+// ofStreams are the parts of Postgres as the broker.
+const ofStreams = "broker/sqlqueue consumer/sqlqueue internal/pgshared/streams"
+
 // writtenFor are the tests that stand elsewhere than the packages or files that they are about. A change to those runs
 // them in full.
 var writtenFor = map[string]map[string]string{
@@ -145,7 +148,8 @@ var writtenFor = map[string]map[string]string{
 	"consumer/consumertest": {"test/service": "TestBilling_ TestPayments_", "cmd/internal/design/files": "TestMake_"},
 	"consumer/httpguard":    {"test/http/endpoints": "Test"},
 	"dedup/provider":        {"test/faults/crash": "TestPay_[^O]", "test/random/world": "TestWorld_", "test/random/histories/upgrades": "Test"},
-	"outbox":                {"test/random/order": "Test", "test/e2e": "TestOutbox_ TestRelay_ TestJetStream_ TestSinks_ TestKafkaExactlyOnce_"},
+	ofStreams:               {"test/random/streams": "Test", "test/measure/growth": "TestPoll_"},
+	"outbox":                {"test/random/order": "Test", "test/random/streams": "Test", "test/e2e": "TestOutbox_ TestRelay_ TestJetStream_ TestSinks_ TestKafkaExactlyOnce_"},
 	"saga":                  {"test/faults/crash": "TestSaga_[^O]", "test/random/world": "TestWorld_", "test/random/histories/upgrades": "Test"},
 	"internal/sagas/...":    {"test/random/world": "Test", "test/service": "TestCommand_ TestCompensation_"},
 	"internal/restore/...":  {"test/random/world": "Test", "test/faults/surroundings": "TestSurroundings_ARestore", "test/service": "TestRestore_"},
@@ -196,7 +200,7 @@ var shortForms = map[string]string{
 
 	// These wait for a change of their own, of their subject, or of what they read. `make vet` compiles them.
 	"test/env": "", "test/kit/browser": "", "test/faults/cluster": "", "test/faults/surroundings": "", "test/operations/session": "",
-	"test/compat/layouts": "", "examples/dynamodb": "",
+	"test/compat/layouts": "", "examples/dynamodb": "", "test/random/streams": "",
 	"test/measure/bench": "", "test/measure/sinks": "", "test/measure/console": "", "test/measure/growth": "", "test/measure/sweep": "",
 	"test/measure/stores": "", "test/measure/peers/consume": "", "test/measure/peers/flow": "", "test/measure/peers/relay": "",
 	"test/measure/peers/saga": "",
