@@ -138,14 +138,14 @@ func (s brokerScene) queue(ctx context.Context) {
 	s.read(ctx, "queue", sqlqueue.Config{CloseTimeout: time.Millisecond}, func(*message.Message) bool { return false })
 }
 
-// administer looks at a stream that waits behind a transaction, and sweeps it.
+// administer reads a stream past an open transaction, looks at it, and sweeps it.
 func (s brokerScene) administer(ctx context.Context) {
 	st := must(postgres.New(s.pool, postgres.Config{Logger: slog.New(slog.DiscardHandler)}))
 	older := must(s.holder.Begin(ctx))
 	defer older.Rollback(ctx)
 	must(older.Exec(ctx, `SELECT pg_current_xact_id()`))
-	must(s.owner.Exec(ctx, `INSERT INTO watermill_stream DEFAULT VALUES`))
-	require.NotEmpty(s.t, must(st.Streams(ctx))[0].HeldBy)
+	s.stream(ctx)
+	require.NotEmpty(s.t, must(st.Streams(ctx)))
 	must(s.owner.Exec(ctx, `INSERT INTO watermill_offsets_stream VALUES ('gone', 0, '0') ON CONFLICT DO NOTHING`))
 	must(st.ExpireStreams(ctx, store.ExpiryOrder{Part: store.SweepStreams, After: time.Microsecond}))
 	must(st.StreamWaits(ctx))

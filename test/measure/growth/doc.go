@@ -8,5 +8,6 @@
 // does not reach (scene_test.go), and a new table that gets no rows (rows_test.go). Those that may read many rows are
 // listed in growth_test.go. `make bench/growth` prints all figures.
 //
-// plans_test.go checks that the statements of a message and its event are not planned at each call.
+// plans_test.go checks that the statements of a message and its event are not planned at each call. open_test.go measures
+// the poll of a stream that has been read far past an open transaction.
 package growth

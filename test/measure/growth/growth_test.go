@@ -147,9 +147,9 @@ func grow(t *testing.T, m *meter, used bool) {
 			}, changes...)
 		}
 		spare := must(postgres.New(pool(func(config *pgxpool.Config) { config.MaxConns = 2 }), config))
-		std := stdlib.OpenDBFromPool(pool())
+		std, sink := stdlib.OpenDBFromPool(pool()), pool()
 		t.Cleanup(func() { std.Close() })
-		return []scene{{t, must(postgres.New(pool(), config)), spare, owner}, {t, must(postgres.NewSQL(std, config)), spare, owner}}
+		return []scene{{t, must(postgres.New(pool(), config)), spare, owner, sink}, {t, must(postgres.NewSQL(std, config)), spare, owner, sink}}
 	}
 	play := func(in state, scenes ...scene) {
 		now.Store(int32(in))

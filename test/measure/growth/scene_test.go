@@ -13,6 +13,8 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/pgshared/streams"
+	"github.com/oncebox/oncebox/internal/rounds"
 	"github.com/oncebox/oncebox/internal/sagas/idle"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -65,6 +67,7 @@ type scene struct {
 	st    roles
 	spare store.Inbox   // has a connection to spare, so that it claims ahead
 	owner *pgxpool.Pool // is not measured
+	sink  *pgxpool.Pool // runs what a sink in the same database would
 }
 
 const (
@@ -371,6 +374,7 @@ func (s scene) outbox(ctx context.Context) {
 		must(s.st.Read(ctx, []store.Cursor{cursor, cursor}, limit))
 		if cursor.Bucket == 0 {
 			s.parked(ctx, cursor)
+			s.joint(ctx, cursor)
 			s.idle(ctx, cursor.Finish())
 		}
 		check(s.st.Release(ctx, cursor.Finish()))
@@ -395,6 +399,19 @@ func (s scene) parked(ctx context.Context, cursor store.Cursor) {
 	order.Expect = ""
 	check(s.st.RetryParked(ctx, order))
 	check(s.st.DropParked(ctx, order))
+}
+
+// joint parks a message and removes it, in transactions like those that publish to a topic of the same database.
+func (s scene) joint(ctx context.Context, cursor store.Cursor) {
+	one := store.Outgoing{Message: store.Message{ID: "1", Topic: "events"}, Number: cursor.High, At: young}
+	for _, step := range []rounds.Step{{Cursor: cursor, Parked: []store.Parked{{Outgoing: one}}}, {Cursor: cursor, Retried: []int64{one.Number}}} {
+		before, after := rounds.BooksOf(s.st.(rounds.Holder)).Around([]rounds.Step{step})
+		trip := streams.NewTrip(`SET LOCAL plan_cache_mode = force_generic_plan`)
+		for _, statement := range append(before, after...) {
+			trip.Queue(statement.SQL, statement.Args...)
+		}
+		check(streams.Commit(ctx, s.sink, trip))
+	}
 }
 
 // emptyOutbox comes last, since it removes the rows that the other acts need.

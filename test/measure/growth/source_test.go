@@ -84,6 +84,9 @@ func (s *source) read(path string, _ fs.DirEntry, err error) error {
 		switch node := node.(type) {
 		case *ast.FuncDecl:
 			s.all = append(s.all, declaration{file.Name.Name + "." + node.Name.Name, node})
+			if name := file.Name.Name + "." + node.Name.Name; name == "streams.Unread" { // its callers name no table themselves
+				s.values[name] = node.Body.List[0].(*ast.ReturnStmt).Results[0]
+			}
 		case *ast.ValueSpec:
 			for i, value := range node.Values {
 				name := file.Name.Name + "." + node.Names[i].Name
@@ -105,6 +108,8 @@ func (s *source) text(pkg string, node ast.Node) string {
 		return text
 	case *ast.BinaryExpr:
 		return s.text(pkg, node.X) + s.text(pkg, node.Y)
+	case *ast.CallExpr:
+		return s.text(pkg, node.Fun)
 	case *ast.Ident:
 		return s.text(pkg, s.values[pkg+"."+node.Name])
 	case *ast.SelectorExpr:
