@@ -148,7 +148,7 @@ func (s *sink) publish(ctx context.Context, messages []store.Outgoing, step roun
 	switch {
 	case s.books != nil && step.Retried == nil && isRolledBack(err) && !errors.Is(err, outbox.ErrFenced):
 		return slices.Repeat([]error{outbox.ErrNotTried}, len(messages))
-	case err == nil, errors.Is(err, outbox.ErrOutage), errors.Is(err, outbox.ErrFenced):
+	case !isRolledBack(err), errors.Is(err, outbox.ErrFenced):
 		return slices.Repeat([]error{err}, len(messages))
 	}
 	shut := make(map[string]error)

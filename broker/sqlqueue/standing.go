@@ -135,6 +135,9 @@ func (c *connection) groupsOf(ctx context.Context, table, topic string) (string,
 	if found, err := c.shapeOf(ctx, topic); err != nil || !found.stream {
 		return "", cmp.Or(err, errMissing)
 	}
+	if err := streams.Locked(ctx, c.config.Pool, table); err != nil { // other consumers wait for this answer
+		return "", err
+	}
 	var reading string
 	offsets, err := c.offsetsOf(ctx, table, topic)
 	if offsets != "" {

@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
+	"github.com/oncebox/oncebox/internal/pgshared/streams"
 )
 
 // ErrClosed is returned by Subscribe after Close.
@@ -32,7 +33,7 @@ func NewSubscriber(config Config) (*Subscriber, error) {
 }
 
 // Subscribe starts delivering the messages of topic, as a stream or a queue depending on its table. If the table
-// does not exist, the subscription logs that and waits for it. Two tables are created in its schema if needed:
+// does not exist, or is a stream that is locked, the subscription logs that and waits for it. Two tables are created in its schema if needed:
 // Watermill's table of group offsets, and oncebox_reading, which records each reader's messages in flight.
 // A stream that was copied from another cluster is refused with [ErrRestored], and a queue with OrderingKey or Buffer
 // with an error that names the field.
@@ -53,6 +54,7 @@ func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 		return newReader(s.config, topic, id, tables, found, output).run, nil
 	}
 	logger := s.config.Logger.With(watermill.LogFields{"topic": topic})
+	open = subscription.WhenThere("Access to the table", streams.IsLocked, logger, open)
 	return s.subscriptions.Start(ctx, subscription.UnlessPaused(0, logger, subscription.WhenThere("Table", isMissing, logger, open))) // a lease would cost statements
 }
 

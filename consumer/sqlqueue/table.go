@@ -134,6 +134,9 @@ func find(ctx context.Context, config Config, topic, reader string) (names, tabl
 
 // enter gives the group a position in a stream, unless it has one.
 func enter(ctx context.Context, config Config, named names, reader string) (table, error) {
+	if err := streams.Locked(ctx, config.Pool, named.messages); err != nil {
+		return nil, err
+	}
 	if err := prepare(ctx, config.Pool, named.offsets, makeOffsets); err != nil {
 		return nil, err
 	}

@@ -29,8 +29,8 @@ const (
 	// would with a plan made while the table was empty.
 	settings = `SELECT set_config('synchronous_commit', 'off', true), set_config('plan_cache_mode', 'force_generic_plan', true),
   set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true)`
-	// impatient is for the poll of a stream, so that a locked table keeps no connection from other topics. lock ends it.
-	impatient = settings + `, set_config('lock_timeout', '250', true)`
+	// impatient is for the poll of a stream. lock ends it.
+	impatient = settings + `, ` + streams.Impatient
 	lock      = `SELECT set_config('lock_timeout', NULL, true), pg_advisory_xact_lock($1)`
 	giveUp    = `DELETE FROM {reading} WHERE messages = $1 AND reader = $2`
 )

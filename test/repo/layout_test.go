@@ -66,7 +66,7 @@ var importers = map[string][]string{
 	"github.com/ThreeDotsLabs/watermill": {".", "broker", "consumer", "outbox", "saga", "shards", "console", "internal/msgtype", "internal/rehearsal", "internal/sagas/ending", "internal/sagas/receiver", "internal/testing"},
 	"github.com/jackc/pgx/v5": {
 		".", "broker/.", "broker/sqlqueue", "store/postgres", "migrations", "consumer/consumertest", "consumer/sqlqueue", "shards", "doctor", "metrics", "cmd",
-		"internal/namespace", "internal/pgshared/beside", "internal/pgshared/lookout", "internal/testing",
+		"internal/namespace", "internal/pgshared/beside", "internal/pgshared/lookout", "internal/pgshared/streams", "internal/testing",
 	},
 	"github.com/jackc/tern/v2":                                 {"migrations"},
 	"github.com/nats-io/nats.go":                               {"broker/nats", "consumer/nats", "outbox/sink/jetstream", "cmd"},

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/broker/sqlqueue"
 	subscriber "github.com/oncebox/oncebox/consumer/sqlqueue"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
@@ -105,6 +106,23 @@ func TestTopics_ALockedTableDelaysOnlyItsOwnEventsAndIsNamed(t *testing.T) {
 	b.until("the log names it", func() bool { return strings.Contains(b.log.String(), `watermill_orders\" is locked`) })
 	require.NoError(t, locker.Rollback(t.Context()))
 	b.endsWith(s, 101)
+}
+
+func TestTopics_AServiceStartsWhileOneOfItsTablesIsLocked(t *testing.T) {
+	b := setup(t)
+	require.NoError(t, b.publishing(b).stop())
+	locker, err := b.db.Pool.BeginTx(t.Context(), pgx.TxOptions{BeginQuery: `BEGIN; LOCK TABLE public.watermill_orders`})
+	require.NoError(t, err)
+	defer func() { _ = locker.Rollback(context.Background()) }()
+	s := b.shop()
+	oncebox.Handle(s.Service, "billing", "orders", notePlaced)
+	oncebox.Handle(s.Service, "mailing", "others", notePlaced)
+	s.start()
+	send(s, "others", OrderPlaced{"o1", 1})
+	s.await("mailing claimed", 1)
+	b.until("the log names it", func() bool { return strings.Contains(b.log.String(), `watermill_orders\" is locked`) })
+	require.NoError(t, locker.Rollback(t.Context()))
+	s.await("billing claimed", 1)
 }
 
 func TestTopics_ThoseOfAnotherDatabaseGetTheirEventsToo(t *testing.T) {

@@ -3,6 +3,7 @@ package streams
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
@@ -51,6 +52,17 @@ func Commit(ctx context.Context, pool *pgxpool.Pool, trip *pgx.Batch) error {
 		}
 		return err
 	})
+}
+
+// Impatient is a setting that keeps a locked table from taking a connection away from other topics.
+const Impatient = `set_config('lock_timeout', '250', true)`
+
+// Locked returns an error only if a table, whose name is quoted, is locked against reading. The caller's own statements meet any other.
+func Locked(ctx context.Context, pool *pgxpool.Pool, table string) error {
+	if _, err := pool.Exec(ctx, `SELECT `+Impatient+`; LOCK `+table+` IN ACCESS SHARE MODE`); IsLocked(err) { // one text is one transaction
+		return fmt.Errorf("table %s is locked: %w", table, err)
+	}
+	return nil
 }
 
 // IsLocked reports whether a statement has given up waiting for a lock.

@@ -34,7 +34,7 @@ func TestJoined_ALimitOnTheHandleDoesNotStallAHandler(t *testing.T) {
 
 func TestJoined_ALimitOnTheHandleCountsOnlyWhatGoesToThePool(t *testing.T) {
 	onEachDriver(t, func(t *testing.T, j *joined) {
-		prepared, err := j.db.PrepareContext(t.Context(), credit)
+		prepared, err := j.db.PrepareContext(t.Context(), credit) //nolint:sqlclosecheck // it is deferred below
 		require.NoError(t, err)
 		defer prepared.Close()
 		j.db.SetMaxOpenConns(1)

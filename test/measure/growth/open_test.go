@@ -30,7 +30,7 @@ func TestPoll_ReadsNoMoreBehindAnOpenTransaction(t *testing.T) {
 	}
 	without, with := pollAfter(t, messages, false), pollAfter(t, messages, true)
 	assert.GreaterOrEqual(t, without.ofTopic, polled, "the meter sees nothing")
-	assert.LessOrEqual(t, with.ofTopic, without.ofTopic+1, "beyond the last row before the open transaction")
+	assert.LessOrEqual(t, with.ofTopic, without.ofTopic)
 	assert.LessOrEqual(t, with.others, without.others+5, "beyond the row that lists the open transactions")
 	if *reporting {
 		fmt.Fprintf(&report, "a poll after %d messages: %v\nand behind an open transaction: %v\n", messages, without, with)
