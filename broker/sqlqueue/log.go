@@ -19,11 +19,13 @@ var _ horizon.Log = (*connection)(nil)
 // Backlog has no limit, since the sweeper keeps the rows that a group has not read; see [horizon.Pausable].
 func (*connection) Backlog(context.Context, string) horizon.Backlog { return horizon.Backlog{} }
 
-// lastSkipped finds the last row that precedes all from the time $1 on, the open transactions, and the last row that precedes those too.
+// lastSkipped finds the last row that precedes all from the time $1 on and is not beyond the pair $2, the open transactions, and the
+// last row that precedes those too.
 const lastSkipped = `
 WITH bound AS (
   (SELECT transaction_id, "offset" FROM {messages} WHERE $1::timestamptz IS NOT NULL AND created_at >= $1::timestamptz ORDER BY 1, 2 LIMIT 1)
   UNION ALL SELECT pg_snapshot_xmax(pg_current_snapshot()), 0
+  UNION ALL SELECT ($2::bigint[])[1]::text::xid8, ($2::bigint[])[2] + 1
   ORDER BY 1, 2 LIMIT 1
 ), skipped AS NOT MATERIALIZED (
   SELECT transaction_id, "offset" FROM {messages} WHERE (transaction_id, "offset") < ((SELECT transaction_id FROM bound), (SELECT "offset" FROM bound))
@@ -50,13 +52,13 @@ func (c *connection) Position(ctx context.Context, group, topic string, from tim
 	if !from.IsZero() {
 		since = &from
 	}
-	return c.positionAt(ctx, found.table, since)
+	return c.positionAt(ctx, found.table, since, nil)
 }
 
-func (c *connection) positionAt(ctx context.Context, table string, since *time.Time) (at horizon.Position, err error) {
+func (c *connection) positionAt(ctx context.Context, table string, since *time.Time, atMost []int64) (at horizon.Position, err error) {
 	var transaction, last, offset int64
 	var open []int64
-	switch err := c.config.Pool.QueryRow(ctx, strings.ReplaceAll(lastSkipped, "{messages}", table), since).Scan(&transaction, &last, &open, &at.Within, &offset); {
+	switch err := c.config.Pool.QueryRow(ctx, strings.ReplaceAll(lastSkipped, "{messages}", table), since, atMost).Scan(&transaction, &last, &open, &at.Within, &offset); {
 	case err == nil:
 		at.Offsets, at.Progress = map[int32]int64{0: offset}, streams.After(nil, open, transaction, last)
 	case !errors.Is(err, pgx.ErrNoRows):
@@ -72,7 +74,8 @@ UPDATE {offsets} SET (last_processed_transaction_id, offset_acked) = (
 )
 WHERE consumer_group = $1`
 
-// Rewind goes by the time. It does nothing in the service's own database, where the positions were restored too; see [horizon.Log].
+// Rewind goes by the time, and by the mark of Standing. It does nothing
+// in the service's own database, where the positions were restored too; see [horizon.Log].
 func (c *connection) Rewind(ctx context.Context, group, topic string, to horizon.Position) (begins horizon.Position, err error) {
 	found, err := c.shapeOf(ctx, topic)
 	switch {
@@ -87,7 +90,11 @@ func (c *connection) Rewind(ctx context.Context, group, topic string, to horizon
 	case to.Time.IsZero() && to.Within != "": // where it was to begin
 		begins = to
 	case !to.Time.IsZero():
-		if begins, err = c.positionAt(ctx, found.table, &to.Time); err != nil {
+		var read []int64
+		if transaction, has := to.Offsets[1]; has { // one that was open then has dated its rows earlier
+			read = []int64{transaction, to.Offsets[2]}
+		}
+		if begins, err = c.positionAt(ctx, found.table, &to.Time, read); err != nil {
 			return begins, err
 		}
 	}

@@ -27,7 +27,8 @@ WITH reached AS (
 ), oldest AS (
   SELECT transaction_id, "offset", created_at::timestamptz FROM {messages} ORDER BY 1, 2 LIMIT 1
 )
-SELECT to_regclass($1::text)::oid::text, now(), (SELECT known FROM reached), (SELECT "offset" FROM reached), ahead.first, ahead.oldest,
+SELECT to_regclass($1::text)::oid::text, now(), (SELECT known FROM reached), (SELECT "offset" FROM reached), (SELECT progress FROM reached),
+       ahead.first, ahead.oldest,
        CASE WHEN ahead.rows < 10000 THEN ahead.rows
             ELSE greatest(ahead.rows, (SELECT "offset" FROM {messages} ORDER BY transaction_id DESC, "offset" DESC LIMIT 1) - ahead.beyond + 1) END,
        coalesce((SELECT "offset" FROM oldest), 0), (SELECT created_at FROM oldest),
@@ -48,6 +49,7 @@ type sight struct {
 	now         time.Time
 	hasGroup    bool // otherwise it would begin at the start
 	acked       int64
+	progress    []int64
 	firstUnread *int64
 	oldest      *time.Time
 	unread      int64
@@ -60,7 +62,8 @@ type sight struct {
 	isRewritten bool // as by TRUNCATE
 }
 
-// Standing takes one statement; see [horizon.Watched]. Its mark has the time of the look in At.
+// Standing takes one statement; see [horizon.Watched]. Its mark has the time of the look in At. For a rewind, Next has under 1 and 2
+// the transaction and the offset up to which the group has read without a gap.
 func (c *connection) Standing(ctx context.Context, group, topic string, last horizon.Mark) (found horizon.Standing, err error) {
 	s, err := c.look(ctx, group, topic)
 	if errors.Is(err, errMissing) {
@@ -81,7 +84,7 @@ func (c *connection) Standing(ctx context.Context, group, topic string, last hor
 	case s.issued != nil:
 		next = max(next, *s.issued+1)
 	}
-	found.Mark.Next, found.Gap = map[int32]int64{0: next}, s.gapSince(last, next)
+	found.Mark.Next, found.Gap = map[int32]int64{0: next, 1: s.progress[0], 2: s.progress[1]}, s.gapSince(last, next)
 	return found, nil
 }
 
@@ -113,7 +116,8 @@ func (c *connection) look(ctx context.Context, group, topic string) (s sight, er
 	}
 	sql := strings.NewReplacer("{messages}", table, "{groups}", groups).Replace(readStanding)
 	err = c.config.Pool.QueryRow(ctx, sql, table, group).Scan(
-		&s.table, &s.now, &s.hasGroup, &s.acked, &s.firstUnread, &s.oldest, &s.unread, &s.first, &s.firstAt, &s.keepsRead, &s.issued, &s.isWritten, &s.hasDeleted, &s.isRewritten)
+		&s.table, &s.now, &s.hasGroup, &s.acked, &s.progress,
+		&s.firstUnread, &s.oldest, &s.unread, &s.first, &s.firstAt, &s.keepsRead, &s.issued, &s.isWritten, &s.hasDeleted, &s.isRewritten)
 	if err != nil {
 		c.groups.Delete(topic)
 	}

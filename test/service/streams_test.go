@@ -151,7 +151,7 @@ INSERT INTO public.watermill_offsets_orders SELECT 'slow', 1, transaction_id FRO
 	require.Len(t, b.column(`SELECT uuid FROM public.watermill_foreign`), 1, "its groups are unknown")
 }
 
-func TestStreams_StartPointLagAndSweeperKnowWhatHasPassedAnOpenTransaction(t *testing.T) {
+func TestStreams_StartPointLagSweeperAndRewindKnowWhatHasPassedAnOpenTransaction(t *testing.T) {
 	b := setup(t)
 	s := b.shop()
 	oncebox.Handle(s.Service, "billing", "orders", notePlaced)
@@ -174,7 +174,7 @@ func TestStreams_StartPointLagAndSweeperKnowWhatHasPassedAnOpenTransaction(t *te
 	withMailer()
 	require.NoError(t, s.stop())
 
-	connection, err := tables().Connect(t.Context(), broker.Service{Pool: b.db.Pool})
+	connection, err := sqlqueue.Broker{Pool: b.db.Pool, Subscriber: subscriber.Config{Schema: "public"}}.Connect(t.Context(), broker.Service{})
 	require.NoError(t, err)
 	defer connection.Close()
 	var mark horizon.Mark
@@ -192,6 +192,7 @@ func TestStreams_StartPointLagAndSweeperKnowWhatHasPassedAnOpenTransaction(t *te
 		}
 	}
 	unread(0)
+	backup := horizon.Position{Time: mark.At, Within: mark.Topic, Offsets: mark.Next}
 	require.NoError(t, late.Commit(t.Context()))
 	swept, err := s.Store().(store.Streaming).ExpireStreams(t.Context(), store.ExpiryOrder{After: day})
 	require.NoError(t, err)
@@ -203,4 +204,10 @@ func TestStreams_StartPointLagAndSweeperKnowWhatHasPassedAnOpenTransaction(t *te
 	require.NoError(t, s.stop())
 	unread(0)
 	require.Len(t, b.book(), 3)
+
+	for _, group := range []string{"billing", "mailer"} {
+		_, err = connection.(horizon.Log).Rewind(t.Context(), group, "orders", backup)
+		require.NoError(t, err)
+	}
+	unread(2)
 }
