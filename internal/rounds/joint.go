@@ -36,8 +36,8 @@ type Books struct {
 	Around func(steps []Step) (before, after []Statement)
 }
 
-// With returns the handle of a store that has books.
-func (h Handle) With(books Books) Handle { h.books = &books; return h }
+// WithBooks is [HandleOf] for a store that has books.
+func WithBooks(owner Holder, save Save, books Books) Handle { return Handle{owner, save, &books} }
 
 // BooksOf returns nil if a store has none, and where [SaveOf] does.
 func BooksOf(of Holder) *Books {

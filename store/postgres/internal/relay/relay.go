@@ -53,5 +53,5 @@ func New(on *db.DB) Store {
 
 // SharesRounds lets relays save a round at once, on the store of which s is a part.
 func SharesRounds(whole rounds.Holder, s *Store) {
-	s.forRelays = rounds.HandleOf(whole, s.saveRound).With(rounds.Books{Locate: s.locate, Around: s.around})
+	s.forRelays = rounds.WithBooks(whole, s.saveRound, rounds.Books{Locate: s.locate, Around: s.around})
 }
