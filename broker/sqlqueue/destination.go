@@ -56,5 +56,5 @@ func (s *sink) Join(ctx context.Context, books *rounds.Books) (rounds.Publish, e
 			"next", "if both are in one database, give its role what `oncebox migrate grants --for relay` prints")
 		return nil, nil
 	}
-	return joint.publish, err
+	return joint.publishStep, err
 }

@@ -132,7 +132,18 @@ func (s *sink) Publish(ctx context.Context, page outbox.Page) []error {
 	return s.publish(ctx, page.Messages, rounds.Step{})
 }
 
-// publish is a [rounds.Publish] if the sink has books.
+// publishStep is the [rounds.Publish] of a sink with books. A retry with an unknown outcome gives the bucket up, or its cursor could
+// commit after a later one.
+func (s *sink) publishStep(ctx context.Context, messages []store.Outgoing, step rounds.Step) []error {
+	results := s.publish(ctx, messages, step)
+	for i, err := range results {
+		if step.Retried != nil && err != nil && !isRolledBack(err) {
+			results[i] = fmt.Errorf("%w: %w", outbox.ErrFenced, err)
+		}
+	}
+	return results
+}
+
 func (s *sink) publish(ctx context.Context, messages []store.Outgoing, step rounds.Step) []error {
 	err := s.writeTogether(ctx, part{messages, step})
 	if errors.Is(err, errAlone) {

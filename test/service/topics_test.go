@@ -92,6 +92,7 @@ func TestTopics_TheNeighboursOfARefusedEventArePublishedOnce(t *testing.T) {
 	b.firstTimes(2, "DELETE ON oncebox.outbox_parked", dropConnection)
 	sendKeyed(s, "orders", 200)
 	b.endsWith(s, 200)
+	require.Contains(t, b.log.String(), "has lost buckets", "no worker goes on after a retry with an unknown outcome")
 }
 
 func TestTopics_ALockedTableDelaysOnlyItsOwnEventsAndIsNamed(t *testing.T) {
