@@ -40,12 +40,23 @@ func (g *kafkaGroup) says(said *amqpLog, words string) {
 	})
 }
 
-// remake makes the deleted topic again.
+// remake makes the deleted topic again, and waits until the broker knows. The controller answers earlier, and a producer that
+// began then would keep the former topic's ID.
 func (g *kafkaGroup) remake(partitions int32) {
 	g.t.Helper()
+	var id [16]byte
 	g.eventually(func() string {
-		if _, err := g.admin.CreateTopic(g.t.Context(), partitions, 1, nil, g.topic); err != nil {
+		made, err := g.admin.CreateTopic(g.t.Context(), partitions, 1, nil, g.topic)
+		if id = made.ID; err != nil {
 			return err.Error()
+		}
+		return ""
+	})
+	g.eventually(func() string {
+		request := kmsg.NewPtrMetadataRequest() // the admin's answers may come from a cache
+		request.Topics = []kmsg.MetadataRequestTopic{{Topic: &g.topic}}
+		if known, err := request.RequestWith(g.t.Context(), g.producer); err != nil || known.Topics[0].TopicID != id {
+			return fmt.Sprint("the broker does not know the new topic: ", err)
 		}
 		return ""
 	})
