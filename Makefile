@@ -30,8 +30,8 @@ SERVERS_dynamodb    = -dynamodb
 SERVERS_lambda      = -dynamodb -sqs
 
 # These share what they compile, also with other clones, and trade memory for less garbage collection.
-vet lint api pin/check test demo example test/%: export GOFLAGS := $(GOFLAGS) -trimpath -gcflags=all=-dwarf=false
-vet lint api test demo example test/%: export GOGC ?= 400
+vet lint api pin/check test demo example mutants test/%: export GOFLAGS := $(GOFLAGS) -trimpath -gcflags=all=-dwarf=false
+vet lint api test demo example mutants test/%: export GOGC ?= 400
 
 .DEFAULT_GOAL := help
 
@@ -198,6 +198,14 @@ world: ## Play the life of a mall in simulated time, with an operator who obeys 
 .PHONY: world/blind
 world/blind: ## Take guards out of the product, one at a time, and see when the world notices (ARGS='-seed 2 pause window')
 	@GOGC=400 go run ./test/random/world/blind $(ARGS)
+
+.PHONY: mutants
+mutants: .bin/gremlins ## Write slips into the product at random, and see which the tests miss (ARGS='-seed 2 -sample 200', ARGS=outbox/parked.go)
+	@go build -o .bin/ ./test/env ./test/mutants
+	@tools/scratch.sh .bin/env -postgres -nats -kafka -rabbitmq -redis -sqs -- .bin/mutants $(ARGS)
+
+.bin/gremlins: tools/go.mod
+	@cd tools && GOWORK=off go build -o ../.bin/gremlins github.com/go-gremlins/gremlins/cmd/gremlins
 
 .PHONY: surroundings
 surroundings: ## Inject database and broker faults into a small shop, and count its effects (ARGS='-only failover')
