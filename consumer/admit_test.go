@@ -159,6 +159,30 @@ func TestRedriven_ACopyThatItsAddresseeDoesNotComeForIsKept(t *testing.T) {
 	})
 }
 
+func TestRedriven_AWaitingCopyForAnotherConsumerDoesNotStandForTheOwn(t *testing.T) {
+	eachLedger(t, func(t *testing.T, l *ledger) {
+		deliver := func(name string, msg *message.Message) {
+			l.config.Name = name
+			_, err := l.consumer().Middleware(func(*message.Message) ([]*message.Message, error) { return nil, nil })(msg)
+			require.NoError(t, err)
+		}
+		l.config.Key = consumer.Metadata("missing")
+		deliver("mails", message.NewMessage("a1", []byte("a1")))
+		deliver("books", message.NewMessage("a1", []byte("a1")))
+		time.Sleep(10 * time.Minute)
+
+		l.config.Key = consumer.MessageUUID()
+		l.start()
+		foreign := redriveOnly(t, l.store, "mails")
+		l.from.copies.Store("foreign", foreign)
+		l.from.copies.Store("own", redriveOnly(t, l.store, "books"))
+		l.send("foreign", "own")
+		require.Empty(t, l.after(5*time.Second), "the first copy waits for its addressee, and the second behind it")
+		deliver("mails", foreign.Copy())
+		require.Equal(t, []string{"a1"}, l.after(time.Minute))
+	})
+}
+
 func TestDefer_WhatOneConsumerIgnoresDoesNotOvertakeInTheNext(t *testing.T) {
 	eachLedger(t, func(_ *testing.T, l *ledger) {
 		l.config.Wants = func(msg *message.Message) bool { return msg.UUID != "a2" }

@@ -30,6 +30,8 @@ import (
 type partition struct {
 	sent  chan string
 	acked atomic.Int32
+	// copies are delivered in place of the IDs under which they are stored.
+	copies sync.Map
 }
 
 func (p *partition) Close() error { return nil }
@@ -54,6 +56,9 @@ func (p *partition) Subscribe(ctx context.Context, _ string) (<-chan *message.Me
 
 func (p *partition) deliver(ctx context.Context, id string, out chan<- *message.Message) (acked bool) {
 	msg := message.NewMessage(id, []byte(id))
+	if other, ok := p.copies.Load(id); ok {
+		msg = other.(*message.Message).Copy()
+	}
 	msg.SetContext(ctx)
 	delay := consumer.WithNackDelay(msg)
 	out <- msg
@@ -162,7 +167,7 @@ func (l *ledger) start() (stop func()) {
 	if l.around != nil {
 		handler = l.around(handler, l.handle)
 	}
-	router.AddHandler("books", "bookings", sub, "", nil, handler)
+	router.AddHandler("books", "orders", sub, "", nil, handler)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(l.t.Context()))
 	var running sync.WaitGroup
 	running.Go(func() { _ = router.Run(ctx) }) // the books show whether it has run
@@ -309,7 +314,7 @@ func TestDefer_LettersFromBeforeAreRedrivenInTurn(t *testing.T) {
 		l.start()
 		l.after(time.Second)
 		for _, id := range []string{"a1", "a2", "b1", "a3", "b2"} {
-			letter := store.DeadLetter{Consumer: store.Consumer{Name: "books", Retention: time.Hour}, Class: dedup.ClassInvalidKey, Topic: "bookings", MessageID: id, Payload: []byte(id)}
+			letter := store.DeadLetter{Consumer: store.Consumer{Name: "books", Retention: time.Hour}, Class: dedup.ClassInvalidKey, Topic: "orders", MessageID: id, Payload: []byte(id)}
 			require.NoError(t, l.store.Quarantine(t.Context(), letter))
 			_, err := l.store.Redrive(t.Context(), store.RedriveOrder{LetterOrder: store.LetterOrder{Letter: letter.ID(), Who: "operator", Why: "fixed"}})
 			require.NoError(t, err)
@@ -510,10 +515,10 @@ func TestDefer_RefusesWhatCannotWork(t *testing.T) {
 		require.NoError(t, err)
 		_, err = books.Defer(sub, l.defers)
 		require.ErrorContains(t, err, "defers already")
-		_, err = sub.Subscribe(t.Context(), "bookings")
+		_, err = sub.Subscribe(t.Context(), "orders")
 		require.NoError(t, err)
-		_, err = sub.Subscribe(t.Context(), "bookings")
-		require.ErrorContains(t, err, "already defers the messages of topic bookings")
+		_, err = sub.Subscribe(t.Context(), "orders")
+		require.ErrorContains(t, err, "already defers the messages of topic orders")
 		require.NoError(t, sub.Close())
 
 		hidden, err := consumer.New(struct{ store.Inbox }{l.store}, l.config)

@@ -302,6 +302,9 @@ func (c *Core) deferredAs(d *delivery, raw feedback.Envelope) store.Deferred {
 		message.Place = d.origin.Place[:]
 	}
 	message.ID = deferredID(message, d.claim.Fingerprint)
+	if c.isForeignRedrive(d) { // it won't run, so it must not stand for this consumer's own copy
+		message.ID = digest("oncebox foreign 1", string(message.ID[:]), d.message.Metadata[headers.Redrive])
+	}
 	message.Metadata = c.withFirstStamp(d, message.Metadata)
 	return message
 }
