@@ -6,7 +6,7 @@
 //	type.go        a type's key, fingerprint, order and version
 //	decode.go      payload to value; encode.go is the way back, and result.go has both for the results of commands
 //	dispatcher.go  the routes from types to handlers
-//	names.go       which type a message has
+//	names.go       which type a message has; envelope.go is for a handler that takes whole envelopes
 //	identity.go    a message's identity; order.go has its ordering key
 //	unhandled.go   what becomes of a type without a handler
 //	lenient.go     the rules of release a31056e4

@@ -106,10 +106,23 @@ func (d *Dispatcher) chooseNameless(msg *message.Message) (*route, []payload.Nam
 		return nil, noName, nil
 	case len(d.routes) > 1:
 		return nil, nil, fmt.Errorf("%w; to read the headers and envelopes of other frameworks, Configure Reading: oncebox.Strict", errNoType)
+	case d.settings.TypeOf == nil && d.isForeignEnvelope(msg):
+		return nil, nil, fmt.Errorf("its envelope has the type %s: if that is %q, Describe it with this among its Aliases; if not, Configure it in Ignore, "+
+			"with Reading: oncebox.Strict", allShown(payload.NamesInBody(msg.Payload)), d.nameless.name)
 	case d.settings.Reading == "" && d.settings.TypeOf == nil:
 		d.doubtNameless(msg)
 	}
 	return d.nameless, nil, nil
+}
+
+// isForeignEnvelope reports whether the only handler would take the envelope of another type for its own.
+func (d *Dispatcher) isForeignEnvelope(msg *message.Message) bool {
+	names := payload.NamesInBody(msg.Payload)
+	if len(names) == 0 || anyOf(append(payload.NamesIn(msg.Metadata), names...), func(name string) bool { return d.byName[name] != nil }) {
+		return false
+	}
+	envelope, described, _ := d.routes[0].unwrap(msg.Payload)
+	return described && d.routes[0].isMistakenFor(envelope, names)
 }
 
 // doubtNameless warns of a message that the strict rules would not give to the only handler.

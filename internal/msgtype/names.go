@@ -65,10 +65,8 @@ func (d *Dispatcher) namesOf(msg *message.Message) []payload.Name {
 		return names
 	}
 	inBody := d.withoutWrongGuesses(payload.NamesInBody(msg.Payload))
-	if len(inBody) > 0 && len(d.routes) == 1 && len(names) == 0 && !d.ignores(inBody) {
-		if _, described, _ := d.routes[0].unwrap(msg.Payload); described { // its handler takes envelopes, whatever they hold
-			return []payload.Name{{Spellings: []string{d.routes[0].name}}}
-		}
+	if len(inBody) > 0 && len(d.routes) == 1 && len(names) == 0 && !d.ignores(inBody) && d.takesEnvelope(msg, inBody) {
+		return []payload.Name{{Spellings: []string{d.routes[0].name}}}
 	}
 	return append(names, inBody...)
 }

@@ -48,7 +48,7 @@ func Describe[T any](to *Registry, description Description[T]) error {
 }
 
 func (t Description[T]) apply(k *Type) {
-	k.aliases = t.Aliases
+	k.aliases, k.stated = t.Aliases, slices.DeleteFunc(append([]string{t.Name}, t.Aliases...), func(name string) bool { return name == "" })
 	k.hasFunctions = t.Key != nil || t.Tenant != nil || t.Same != nil || t.Order != nil || t.Version != nil
 	k.name = cmp.Or(t.Name, k.name)
 	if t.Key != nil {
@@ -104,6 +104,7 @@ type Type struct {
 	of            reflect.Type // never a pointer
 	name          string
 	aliases       []string
+	stated        []string                               // the names that the program has given it
 	key, order    func(reflect.Value) (string, error)    // nil if it has none
 	version       func(reflect.Value) (versioned, error) // likewise
 	tenant        func(reflect.Value) string             // likewise

@@ -121,6 +121,19 @@ func TestHandle_OtherProducersSendTheSameIntent(t *testing.T) {
 	require.Equal(t, len(all)-1, s.count("billing duplicate"), s.reasons("billing"))
 }
 
+func TestHandle_ARefundIsNoOrderForAHandlerOfWholeEvents(t *testing.T) {
+	type event struct {
+		ID   string `once:"key,nofingerprint"`
+		Data struct{ Cents int }
+	}
+	b := setup(t)
+	s := b.deploy(bills[event]("shop.order.placed"))
+	require.Equal(t, "dead", s.outcomeOf(`{}`, `{"specversion": "1.0", "id": "e1", "type": "shop.order.refunded", "data": {"cents": 1}}`))
+	require.Equal(t, "claimed", s.outcomeOf(`{}`, `{"specversion": "1.0", "id": "e2", "type": "shop.order.placed", "data": {"cents": 2}}`))
+	require.Equal(t, []string{"{e2 {2}}"}, b.book())
+	require.Contains(t, s.reasons("billing"), `type "shop.order.refunded" has no handler`)
+}
+
 // flattened takes its key from an envelope, and its amount from the content. checked knows of no envelope.
 type (
 	flattened struct {
