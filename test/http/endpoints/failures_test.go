@@ -117,7 +117,6 @@ func TestEndpoint_CommitsOnlyASuccessInWhicheverProtocol(t *testing.T) {
 		"JSON-RPC 1.0 fails":        {says(plain, `{"id": 1, "result": null, "error": "no"}`), runsAgain},
 		"JSON-RPC 1.0 succeeds":     {says(plain, `{"id": 1, "result": null, "error": null}`), commits},
 		"GraphQL has only a type":   {says(plain, `{"errors": [{"message": "no"}], "data": {"__typename": "Mutation", "pay": null}}`), runsAgain},
-		`a "query" has no data`:     {says(plain, `{"errors": [{"message": "no"}]}`), runsAgain}, // the request's body has the test's name
 		"a report has only errors":  {says(plain, `{"errors": [{"message": "line 8"}]}`), commits},
 		"Connect is cancelled":      {statuses(499), runsAgain},
 		"GraphQL fails in gzip":     {with("Content-Encoding", "gzip", says(plain, zipped(`{"data": null, "errors": [{"message": "no"}]}`))), runsAgain},
@@ -146,6 +145,23 @@ func TestEndpoint_CommitsOnlyASuccessInWhicheverProtocol(t *testing.T) {
 			require.EqualValues(t, 1, b.runs.Load())
 			require.Equal(t, []any{first.Code, first.Body.String()}, []any{retry.Code, retry.Body.String()})
 		})
+	}
+}
+
+func TestEndpoint_TakesErrorsWithoutDataForAFailureOnlyAfterAQuery(t *testing.T) {
+	t.Parallel()
+	b := open(t, newPostgres(t, "pgx"))
+	for number, one := range []struct {
+		body string
+		rows int
+	}{{`{"query": "mutation { place }"}`, 0}, {`{"extensions": {"persistedQuery": {}}}`, 0}, {`{"report": "mutation { place }"}`, 1}} {
+		r := b.request(number)
+		r.Body, r.ContentLength = io.NopCloser(strings.NewReader(one.body)), -1
+		serve(b.guard().Handler(func(w http.ResponseWriter, r *http.Request) {
+			require.NoError(t, only(b.insert(r.Context(), b.key(number))))
+			says("application/json", `{"errors": [{"message": "no"}]}`)(w, r)
+		}), r)
+		require.Equal(t, one.rows, b.rows(number), one.body)
 	}
 }
 
@@ -192,6 +208,24 @@ func TestEndpoint_StoresNoAnswerThatPassingTroubleHasCaused(t *testing.T) {
 			})
 		}
 	}, "pgx", "sql", "pq")
+}
+
+// Nothing tells a handler that has ignored its timeout from one that takes it for the client's mistake.
+func TestEndpoint_TakesARefusalAfterAnExpiredContextForPassingTrouble(t *testing.T) {
+	t.Parallel()
+	b := open(t, newPostgres(t, "pgx"))
+	guard := b.guard()
+	late := func(status int) http.Handler {
+		return guard.Handler(b.handler(func(ctx context.Context) int {
+			ctx, cancel := context.WithTimeout(ctx, 0)
+			defer cancel()
+			require.ErrorIs(t, execute(ctx, `SELECT`), context.DeadlineExceeded)
+			return status
+		}))
+	}
+	b.post(late(refused), 1, http.StatusServiceUnavailable)
+	b.has(1)
+	b.has(1, b.post(late(created), 1, created))
 }
 
 func TestEndpoint_SendsTheHandlersAnswerToWhatAFunctionRaises(t *testing.T) {

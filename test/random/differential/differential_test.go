@@ -54,6 +54,7 @@ func TestDifferential_WhatItHasFoundStaysMended(t *testing.T) {
 		"open-rows start-saga | | o1",
 		"queue open-rows insert | database-sql | o1",
 		"queue open-rows insert | leased database-sql | o1",
+		"late-savepoint fail-until-mended | endpoint-fail | o1",
 	} {
 		var out bytes.Buffer
 		total, err := run(t.Context(), settings{replay: line, workers: 1}, &out)

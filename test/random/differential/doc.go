@@ -25,6 +25,9 @@
 //   - it ignores an error of the client after it has queued or published something;
 //   - it interrupts a query, or leaves its rows open.
 //
+// An endpoint answers 503 in place of a refusal that follows a statement's timeout, since that may have caused it (docs/http.md).
+// These handlers time out in every run, so their client takes that 503 for the refusal.
+//
 // # Adding to it
 //
 // A step, a wrapper, an option, a form or a fault is one entry in the table of its file. Its traits keep it from

@@ -98,13 +98,17 @@ func (s *service) post(guard *httpguard.Guard, speaks protocol, msg *message.Mes
 	}
 	request, answer := httptest.NewRequestWithContext(msg.Context(), http.MethodPost, "/", nil), httptest.NewRecorder()
 	request.Header.Set(httpguard.DefaultHeader, key.Digest())
-	meant := 0
+	meant, timedOut := 0, false
 	guard.Handler(func(w http.ResponseWriter, r *http.Request) {
 		if speaks.begin != nil {
 			speaks.begin(w)
 		}
 		own := msg.CopyWithContext()
-		switch err = s.handleAndSend(r.Context(), "billing", own); {
+		t := s.turn(r.Context(), "billing", own)
+		if err = t.handle(r.Context(), s.lines); err == nil {
+			err = t.sendReturned(r.Context())
+		}
+		switch timedOut = t.timedOut; {
 		case err == nil && own.Ack(): // else a step has nacked it
 			meant = http.StatusCreated
 		case err != nil && dedup.ClassOf(err) == dedup.ClassPermanent:
@@ -115,6 +119,9 @@ func (s *service) post(guard *httpguard.Guard, speaks protocol, msg *message.Mes
 		speaks.end(w, r, meant)
 	}).ServeHTTP(answer, request)
 	status := speaks.read(answer, meant)
+	if timedOut && meant == http.StatusUnprocessableEntity && status == http.StatusServiceUnavailable { // see "What may differ" in doc.go
+		status = meant
+	}
 	failure := dedup.NoEffect(fmt.Errorf("status %d: %s", status, cmp.Or(err, errors.New(answer.Body.String())).Error()))
 	switch status {
 	case http.StatusCreated:

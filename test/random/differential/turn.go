@@ -52,6 +52,7 @@ type turn struct {
 	byStore    int  // writes of the reference that the trial leaves to oncebox
 	buffered   bool // it has queued or published something
 	mayFail    bool // see "What may differ" in doc.go
+	timedOut   bool // it has ignored that the context of a statement had expired
 }
 
 // querier is a transaction of database/sql, or the handle of Joined.

@@ -67,6 +67,7 @@ func (t *turn) ignore(err error) error {
 	if _, ofServer := errors.AsType[*pgconn.PgError](err); err != nil && !ofServer && t.buffered {
 		t.mayFail = true
 	}
+	t.timedOut = t.timedOut || errors.Is(err, context.DeadlineExceeded)
 	return nil
 }
 
