@@ -229,8 +229,11 @@ func TestMiddleware_ARedirectMayGainASlashOutsideTheGuard(t *testing.T) {
 	t.Parallel()
 	b := setup(t, nil)
 	b.send(order(key, nil), http.RedirectHandler("/orders", http.StatusTemporaryRedirect).ServeHTTP)
-	arrived := order(key, func(r *http.Request) { r.URL.Path, r.RequestURI = "/orders/", "/orders/" })
-	require.Equal(t, http.StatusCreated, b.send(arrived, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusCreated) }).Code)
+	placed := b.send(at("/orders/"), b.charge)
+	require.Equal(t, http.StatusCreated, placed.Code)
+	replayed(t, placed, b.send(at("/orders/"), b.charge))
+	refused(t, b.send(at("/orders/1"), b.charge), http.StatusUnprocessableEntity, "key_reused")
+	b.charged(1)
 }
 
 func TestMiddleware_FlushSendsNothingThatCouldLookComplete(t *testing.T) {

@@ -75,9 +75,16 @@ func column[T any](t *testing.T, db *pgtest.DB, sql string) []T {
 	return values
 }
 
-// requireFree takes claims as somebody else may. The driver ends a connection over arguments that it can't send, and
-// the server notices that in its own time.
+// requireFree takes claims at once, as somebody else may.
 func requireFree(t *testing.T, st store.Inbox, claims ...store.Claim) {
+	t.Helper()
+	for _, one := range claims {
+		require.NoError(t, begin(t, st, one).Rollback(t.Context()))
+	}
+}
+
+// awaitFree is for a transaction that ends with its connection. Nobody confirms that rollback, so the server frees the claims in its own time.
+func awaitFree(t *testing.T, st store.Inbox, claims ...store.Claim) {
 	t.Helper()
 	for _, one := range claims {
 		require.Eventually(t, func() bool {
@@ -230,7 +237,7 @@ func TestBatch_HandlerThatLeavesRowsOpenIsNamed(t *testing.T) {
 	_, err = batch.Done(0)
 	require.ErrorContains(t, err, "left rows or a batch open")
 	require.NoError(t, batch.Rollback(t.Context()))
-	requireFree(t, st, claims...)
+	awaitFree(t, st, claims...)
 }
 
 func TestBatch_HandlerThatEndsTheTransactionIsFoundOut(t *testing.T) {

@@ -135,6 +135,14 @@ func TestQueue_WhatASavepointTakesBackIsNotCommitted(t *testing.T) {
 	committed(t, db, "before", "after")
 }
 
+// freeAfter waits only if the driver has ended the connection, as it does over a batch that it can't prepare.
+func freeAfter(err error) func(*testing.T, store.Inbox, ...store.Claim) {
+	if _, ended := errors.AsType[pgx.ErrPreprocessingBatch](err); ended {
+		return awaitFree
+	}
+	return requireFree
+}
+
 // What fails in the message that has queued it leaves nothing, and is classified as if the handler had met it.
 func TestQueue_StatementThatFailsKeepsAllFromCommit(t *testing.T) {
 	t.Parallel()
@@ -168,7 +176,7 @@ func TestQueue_StatementThatFailsKeepsAllFromCommit(t *testing.T) {
 			require.NotErrorIs(t, err, store.ErrUnknownOutcome)
 			require.Equal(t, dedup.ClassTransient, st.Classify(err), "%v", err)
 			committed(t, db)
-			requireFree(t, st, claimOf(t, dedup.Key{ID: "1"}))
+			freeAfter(err)(t, st, claimOf(t, dedup.Key{ID: "1"}))
 		})
 	}
 }
@@ -291,7 +299,7 @@ func TestQueue_ErrorIsThatOfTheMessageWhichHasQueuedIt(t *testing.T) {
 				require.Equal(t, 1, fault.Claim)
 				require.Equal(t, dedup.ClassTransient, st.Classify(err), "%v", err)
 				committed(t, db)
-				requireFree(t, st, claims...)
+				freeAfter(err)(t, st, claims...)
 			})
 		}
 	}
@@ -315,5 +323,5 @@ func TestQueue_ServerThatStopsIsNobodysFault(t *testing.T) {
 	require.False(t, blamed, "%v", err)
 	require.Equal(t, dedup.ClassInfrastructure, st.Classify(err), "%v", err)
 	committed(t, db)
-	requireFree(t, st, claims...)
+	awaitFree(t, st, claims...)
 }

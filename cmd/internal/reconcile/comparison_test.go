@@ -114,6 +114,24 @@ func verdictsOf(t *testing.T, from export, records []string, until time.Time) st
 	return strings.Join(said, "; ")
 }
 
+// orders returns each permutation of a list.
+func orders(list []string) (all [][]string) {
+	if len(list) < 2 {
+		return [][]string{list}
+	}
+	for _, rest := range orders(list[1:]) {
+		for at := range len(list) {
+			all = append(all, slices.Concat(rest[:at], list[:1], rest[at:]))
+		}
+	}
+	return all
+}
+
+// A case has our records, the provider's export, and what the comparison says:
+//
+//	"unresolved: A payments unknown"  an unresolved record, whose step A has called /payments with an unknown outcome; see record
+//	adyen("P1,$A,Settled")            an export in which the payment P1, with the reference of step A, is settled
+//	"PROVEN; unrecorded P1"           that record may be completed, and there is a difference "unrecorded" about P1
 func TestCompare_JudgesAlikeInAnyOrder(t *testing.T) {
 	t.Parallel()
 	const (
@@ -194,11 +212,11 @@ func TestCompare_JudgesAlikeInAnyOrder(t *testing.T) {
 		"a transfer by its UETR":                     {paid, bank("N1,DBIT,<UETR>" + provider.UETR("A-payments") + "</UETR>"), ""},
 	} {
 		t.Run(fact, func(t *testing.T) {
-			records := strings.Split(one.records, "; ")
-			require.Equal(t, one.want, verdictsOf(t, one.export, records, now))
-			slices.Reverse(records)
-			slices.Reverse(one.export.rows)
-			require.Equal(t, one.want, verdictsOf(t, one.export, records, now))
+			for _, records := range orders(strings.Split(one.records, "; ")) {
+				for _, rows := range orders(one.export.rows) {
+					require.Equal(t, one.want, verdictsOf(t, export{one.export.head, one.export.end, rows}, records, now), "records %q, rows %q", records, rows)
+				}
+			}
 		})
 	}
 }
