@@ -359,7 +359,11 @@ func (c *Core) deferFailed(ctx context.Context, d *delivery, event Event, err er
 	if after := d.deferral.config.After; after > 0 && delay <= after && !isWaiting(err) {
 		return false
 	}
-	if c.putAside(ctx, d, c.deferred(d), delay) != nil {
+	message := c.deferred(d)
+	if !d.ran { // nothing has shown that its claim was not swept
+		message.Stamp = d.stamp
+	}
+	if c.putAside(ctx, d, message, delay) != nil {
 		return false
 	}
 	if isWaiting(err) {

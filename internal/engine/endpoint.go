@@ -77,7 +77,6 @@ var errNoAnswering = fmt.Errorf("store: can't commit an answer with a handler's 
 // exchange is a request on its way to an answer.
 type exchange struct {
 	*leasedDelivery
-	ran          bool
 	beforeCommit func() error // may be nil
 	// unseen counts the runs that may have lost a conflict, on a driver that does not show it.
 	unseen int
@@ -247,7 +246,7 @@ func (n *Endpoint) judge(ctx context.Context, x *exchange, held *store.HeldRecor
 
 // handleIn runs the handler with inside, and ends its unit.
 func (n *Endpoint) handleIn(ctx, inside context.Context, x *exchange, unit store.RecordUnit) (outcome error) {
-	if x.ran = true; !x.hasKey() {
+	if !x.hasKey() {
 		x.tx, _ = unit.(store.Tracking)
 	}
 	panicked := x.tx != nil

@@ -79,6 +79,8 @@ type journal struct {
 	began time.Time
 	// created means that the claim was taken for the first time, and committed.
 	created bool
+	// ran means that its handler has begun.
+	ran bool
 	// fault is as in [Event].
 	fault Fault
 	// failed is the event that was reported if the delivery ended in an error, or nil.
@@ -108,7 +110,7 @@ var spanOf = [parts]string{claiming: "claim", running: "handle", committing: "co
 
 // enter starts a phase and returns a context with its span.
 func (c *Core) enter(ctx context.Context, d *delivery, next part) context.Context {
-	d.part, d.since = next, time.Now()
+	d.part, d.since, d.ran = next, time.Now(), d.ran || next == running
 	if next == running && d.origin != nil && !c.identity.Shadow { // no claim would stop a second run
 		d.origin.Runs(d.since, c.config.HandlerTimeout)
 	}
