@@ -31,17 +31,22 @@ type observers struct {
 	next  time.Time // of the next reading
 }
 
-// observedUntil reads the reports. An observer makes one when a message arrives, unless it has done so within reportEvery.
-func (c *Core) observedUntil(ctx context.Context) time.Time {
+// observedUntil reads the reports. An observer makes one when a message arrives, unless it has done so within reportEvery. It fails
+// only in an outage: a store that is slow, or refuses the reports, must not stop the consumer.
+func (c *Core) observedUntil(ctx context.Context) (time.Time, error) {
 	o := &c.observers
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if time.Now().Before(o.next) {
-		return o.until
+		return o.until, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	reports, err := c.roles.ReportFinder.FindReports(ctx, c.config.Name, store.ReportsCurrent)
+	unprepared := errors.Is(err, store.ErrNoRights) || errors.Is(err, store.ErrNoTables)
+	if errors.Is(err, store.ErrUnavailable) && !unprepared && ctx.Err() == nil {
+		return o.until, c.ask(ctx, func(context.Context) error { return err }) // which tells the breaker
+	}
 	for _, one := range reports {
 		if until := one.At.Add(2*reportEvery + age.Skew); one.Consumer.Shadow && until.After(o.until) {
 			o.until = until
@@ -51,35 +56,33 @@ func (c *Core) observedUntil(ctx context.Context) time.Time {
 		}
 	}
 	o.none.Store(err == nil && o.until.IsZero())
-	if o.next = time.Now().Add(reportEvery); err != nil && !errors.Is(err, store.ErrNoRights) && !errors.Is(err, store.ErrNoTables) {
+	if o.next = time.Now().Add(reportEvery); err != nil && !unprepared {
 		o.next = time.Now().Add(reportTimeout)
 	}
-	return o.until
+	return o.until, nil
 }
 
 // shadowOf returns the shadow claim of a message that an observer may have handled.
-func (c *Core) shadowOf(ctx context.Context, d *delivery) (shadow store.Claim, may bool) {
+func (c *Core) shadowOf(ctx context.Context, d *delivery) (shadow store.Claim, may bool, _ error) {
 	switch {
 	case c.observers.none.Load(), c.identity.Shadow, c.roles.ReportFinder == nil:
-		return shadow, false
+		return shadow, false, nil
 	case !d.isCall() && d.message.isRedriven():
-		return shadow, false
+		return shadow, false, nil
 	case d.publishes: // an observer leaves that to the router, which may have failed after the commit
-		return shadow, false
+		return shadow, false, nil
 	case d.stamp.IsZero() && d.isCall() && c.config.Front != "": // an observer keeps no answer that a client could get
-		return shadow, false
-	case d.stamp.IsZero(), time.Until(d.stamp) > age.Skew:
-		if time.Since(c.observedUntil(ctx)) > undatedWithin {
-			return shadow, false
-		}
-	case !d.stamp.Before(c.observedUntil(ctx)):
-		return shadow, false
+		return shadow, false, nil
+	}
+	until, err := c.observedUntil(ctx)
+	if undated := d.stamp.IsZero() || time.Until(d.stamp) > age.Skew; err != nil || undated && time.Since(until) > undatedWithin || !undated && !d.stamp.Before(until) {
+		return shadow, false, err
 	}
 	shadow, key := c.blankClaim(), d.key
 	key.Scope = d.claim.Scope
 	id, err := dedup.NewShadowClaimID(c.config.Name, key)
 	shadow.ID, shadow.Scope, shadow.Consumer.Shadow = id, key.Scope, true
-	return shadow, err == nil
+	return shadow, err == nil, nil
 }
 
 // yieldsTo reports whether an observer has handled the message, or is doing so. It then sets the verdict.
@@ -94,9 +97,9 @@ func (c *Core) yieldsTo(ctx context.Context, d *delivery, shadow *store.Held) bo
 
 // wasObserved is yieldsTo for a transactional consumer. It comes before the claim, since it needs a connection.
 func (c *Transactional) wasObserved(ctx context.Context, d *delivery) (yields bool, err error) {
-	shadow, may := c.shadowOf(ctx, d)
+	shadow, may, err := c.shadowOf(ctx, d)
 	if !may {
-		return false, nil
+		return false, err
 	}
 	held, err := c.findShadow(ctx, shadow)
 	return held != nil && c.yieldsTo(ctx, d, held), err
@@ -116,9 +119,9 @@ func (c *Core) findShadow(ctx context.Context, shadow store.Claim) (held *store.
 
 // observedRecord returns the shadow record to which a message yields, or nil.
 func (l *Leased) observedRecord(ctx context.Context, e *leasedDelivery) (held *store.HeldRecord, err error) {
-	shadow, may := l.shadowOf(ctx, e.delivery)
+	shadow, may, err := l.shadowOf(ctx, e.delivery)
 	if !may {
-		return nil, nil
+		return nil, err
 	}
 	err = l.ask(ctx, func(ctx context.Context) (err error) {
 		held, err = l.store.Find(ctx, shadow.ID, "")
