@@ -1,0 +1,124 @@
+package engine_test
+
+import (
+	"cmp"
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/store"
+)
+
+func TestReconciler_ThatFindsAFailureOrNothingBooksNothing(t *testing.T) {
+	for verb, ends := range map[store.Verb]fate{store.ResolveFailed: permanent, "": unknown} {
+		simulated(t, leased, func(b *bed) {
+			b.config.Recovery.Ask = func(context.Context, engine.Pending) (engine.Finding, error) {
+				return engine.NewFinding(verb, store.Answer{}, why), nil
+			}
+			b.send(message{id: "a", doubts: 1, ends: ends})
+			b.judge()
+			require.Empty(b.t, b.books())
+		}, recoversBy(dedup.Reconcile))
+	}
+}
+
+func TestReconciler_LeavesTheBookingAndTheAnswerToTheService(t *testing.T) {
+	simulated(t, leased, func(b *bed) {
+		b.config.Recovery.Ask = func(context.Context, engine.Pending) (engine.Finding, error) {
+			return engine.NewFinding(store.ResolveCompleted, store.Answer{}, why), nil
+		}
+		b.service.Book = func(of feedback.Envelope, _ []byte) func(context.Context) error {
+			return func(ctx context.Context) error { return b.book(ctx, b.message(of.ID)) }
+		}
+		b.service.Reconciled = func(ctx context.Context, _ feedback.Envelope, _ []byte, failure error) error {
+			return cmp.Or(failure, b.store.Append(ctx, store.Message{Topic: "answers"}))
+		}
+		b.send(message{id: "a", doubts: 1})
+		b.judge()
+		require.Len(b.t, b.published("answers"), 1)
+	}, recoversBy(dedup.Reconcile))
+}
+
+func TestResolve_BooksAFindingOnceWhateverFails(t *testing.T) {
+	for _, f := range append(faultsOfWrites, fault{}) {
+		simulated(t, leasedCall, func(b *bed) {
+			require.Error(b.t, b.try(message{id: "a", doubts: 1}))
+			b.failAt(call{method: "Resolver.Resolve", number: 1}, f)
+			one := b.unresolved()[0]
+			resolved, err := b.process().leased.Resolve(b.t.Context(), one, b.reconcile, who)
+			require.ErrorIs(b.t, err, f.err)
+			require.Equal(b.t, f.err == nil, resolved)
+			b.wait(faultLasts)
+			again, err := b.process().leased.Resolve(b.t.Context(), one, b.reconcile, who)
+			require.NoError(b.t, err)
+			require.Equal(b.t, f.err != nil && !f.late, again)
+			b.judge()
+		})
+	}
+}
+
+func TestResolve_BooksNothingThatMayBeBookedOrIsOutOfDate(t *testing.T) {
+	for name, given := range map[string]func(*bed){
+		"a swept record": func(b *bed) {
+			b.send(message{id: "a"})
+			b.sweepAll()
+			b.send(message{id: "a", age: retention + time.Hour})
+		},
+		"a lost record that is not found": func(b *bed) { b.restore(); b.send(message{id: "a", age: time.Hour}) },
+		"an overtaken version":            func(b *bed) { b.send(message{id: "a", version: 1, doubts: 1}, message{id: "new", version: 2}) },
+		"a version that is not known":     func(b *bed) { _ = b.try(message{id: "a", version: 1, doubts: 1}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulated(t, leased, func(b *bed) {
+				given(b)
+				before := b.books()
+				resolved, _ := b.process().leased.Resolve(b.t.Context(), b.unresolved()[0], b.reconcile, who)
+				require.False(b.t, resolved)
+				require.Equal(b.t, before, b.books())
+				require.Len(b.t, b.unresolved(), 1)
+			}, recoversBy(dedup.Manual))
+		})
+	}
+}
+
+// findsNothing lets the reconciler deny an effect, and make a write all the same.
+func findsNothing(b *bed) {
+	b.config.Recovery = engine.Recovery{Path: dedup.Reconcile, Ask: func(ctx context.Context, _ engine.Pending) (engine.Finding, error) {
+		return engine.NewFinding(store.ResolveReopened, store.Answer{}, why), engine.Settle(ctx, func(ctx context.Context) error { return b.book(ctx, message{key: "nothing"}) })
+	}}
+}
+
+func TestReconciler_ThatFindsNothingIsNotBelievedAgainstTheCallsOnRecord(t *testing.T) {
+	t.Run("a key that the provider knows", func(t *testing.T) {
+		simulated(t, leased, func(b *bed) {
+			b.send(message{id: "a", ends: unknown, first: inTurn(func(ctx context.Context, _ *process) error {
+				attempt, err := provider.Begin(ctx, provider.Adyen(), provider.AttemptConfig{Operation: "pay", Parameters: map[string]dedup.Value{"cents": dedup.Int(1)}})
+				require.NoError(b.t, err)
+				return cmp.Or(attempt.End(ctx, provider.Mismatch), errFlaky)
+			})})
+			b.judge()
+		}, findsNothing)
+	})
+	t.Run("a charge of an overtaken version", func(t *testing.T) {
+		simulated(t, leased, func(b *bed) {
+			overtaken(message{id: "a", version: 1, first: inTurn(charging(true, errFlaky)), ends: unknown})(b)
+			b.send()
+			b.judge()
+		}, findsNothing)
+	})
+}
+
+func TestResolve_MakesNoWriteOfAReconcilerThatFindsNothing(t *testing.T) {
+	simulated(t, leasedCall, func(b *bed) {
+		require.Error(b.t, b.try(message{id: "a", doubts: 1, unheard: true}))
+		resolved, err := b.process().leased.Resolve(b.t.Context(), b.unresolved()[0], b.config.Recovery.Ask, who)
+		require.True(b.t, resolved, err)
+		require.Empty(b.t, b.books())
+	}, findsNothing)
+}
