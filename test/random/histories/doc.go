@@ -21,7 +21,7 @@
 //	make histories ARGS='-replay "start A hold; send m1 broken; send m2; read A; finish"'
 //	make histories ARGS='-against a31056e4'
 //
-// With -sqs, FIFO queues carry the stream to its consumers (sqs.go). With -from it checks upgrades of the library instead; see package upgrades.
+// With -sqs, FIFO queues carry the stream to its consumers (sqs.go). With -from or -alone it runs package upgrades instead.
 //
 // # What may happen
 //

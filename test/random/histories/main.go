@@ -28,7 +28,7 @@ func main() {
 	var s settings
 	flag.IntVar(&s.histories, "histories", 0, "how many histories to run (default 500, or 1 with -replay)")
 	flag.Uint64Var(&s.seed, "seed", 1, "the seed of the first history; the others follow it")
-	flag.IntVar(&s.workers, "workers", 0, "histories that run at once, each with databases of its own (default 40, or 12 with -from)")
+	flag.IntVar(&s.workers, "workers", 0, "histories that run at once, each with databases of its own (default 40, or 12 with -from and -alone)")
 	flag.IntVar(&s.shrinks, "shrink", 30, "how many kinds of faults to shrink a story for")
 	flag.StringVar(&s.replay, "replay", "", "run this story, as a report has printed it")
 	flag.BoolVar(&s.verbose, "v", false, "print the steps of each history, the states after them, and the log of its services")
@@ -36,6 +36,7 @@ func main() {
 	against := flag.String("against", "", "run with the library of this commit")
 	from := flag.String("from", "", "compare the release of this commit with an upgrade from it; see package upgrades")
 	to := flag.String("to", "", "with -from: upgrade to the library of this commit, and not to this tree")
+	alone := flag.Bool("alone", false, "run the programs of -from on this tree alone, and judge all their results")
 	flag.Parse()
 	debug.SetGCPercent(400) // the heap is small
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -45,9 +46,11 @@ func main() {
 		err = errors.New("it takes only flags, and -histories and -workers must be positive")
 	case *from == "" && *to != "", *from != "" && *against != "":
 		err = errors.New("-to needs -from, and -against goes with neither")
+	case *alone && (*from != "" || *against != "" || s.sqs):
+		err = errors.New("-alone goes with none of -from, -against and -sqs")
 	case s.sqs && (*from != "" || *against != "" || onSQS == nil):
 		err = errors.New("-sqs goes with neither -from nor -against, nor with the build tag nosqs")
-	case *from != "":
+	case *from != "", *alone:
 		err = upgrades.Run(ctx, upgrades.Config{
 			From: *from, To: *to, Histories: s.count(), Seed: s.seed, Beds: cmp.Or(s.workers, 12), Shrinks: s.shrinks, Replay: s.replay, Verbose: s.verbose,
 		}, os.Stdout)

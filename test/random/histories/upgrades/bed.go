@@ -178,6 +178,9 @@ func (d *database) isAtRest(ctx context.Context, groups int) (is bool, err error
 
 const readEffects = `SELECT $1::int, consumer, kind, id, cents::text FROM effect`
 
+// waits begins the Why of a leftover that no operator is told of.
+const waits = "it waits for a retry"
+
 // readLeftovers has the letters, the rows that wait, and the sagas that have not completed.
 const readLeftovers = `
 SELECT $1::int, name, message_id, why
@@ -186,10 +189,11 @@ FROM (
   UNION ALL
   SELECT consumer, message_id, coalesce(
     (SELECT reason FROM oncebox.inbox_deferred AS first JOIN oncebox.dead_letter ON dead_letter.id = first.letter WHERE first.lane = deferred.lane LIMIT 1),
-    (SELECT last_error FROM oncebox.idempotency_store WHERE claim_id = deferred.claim_id), 'it waits for a retry')
+    concat_ws(': ', '` + waits + `', (SELECT last_error FROM oncebox.idempotency_store WHERE claim_id = deferred.claim_id)))
   FROM oncebox.inbox_deferred AS deferred WHERE letter IS NULL
   UNION ALL
-  SELECT consumer, saga_key || '/saga', status || ' ' || last_error FROM oncebox.saga WHERE status <> 'COMPLETED'
+  SELECT consumer, saga_key || '/saga', CASE WHEN status IN ('RUNNING', 'COMPENSATING') THEN '` + waits + `' ELSE status END || ': ' || last_error
+  FROM oncebox.saga WHERE status <> 'COMPLETED'
 ) AS leftover JOIN oncebox.consumer ON id = consumer
 ORDER BY name, message_id`
 

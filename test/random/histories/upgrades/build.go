@@ -47,7 +47,7 @@ func build(ctx context.Context, commit, scratch string) (string, error) {
 	}
 	full, err := output(ctx, top, "git", "rev-parse", "--verify", "--end-of-options", commit+"^{commit}")
 	if err != nil {
-		return "", fmt.Errorf("%s is not in the history here; a shallow clone needs git fetch --unshallow: %w", commit, err)
+		return "", fmt.Errorf(notInHistory, commit, err)
 	}
 	kept, err := keptAs(top, full)
 	if err != nil {
@@ -75,6 +75,31 @@ func build(ctx context.Context, commit, scratch string) (string, error) {
 	}
 	return kept, os.Rename(fresh, kept)
 }
+
+// isThisTree reports whether a commit has the same sources of the library as this tree, as far as the worker is built of them.
+// dir is a folder of the tree, or empty for the current one.
+func isThisTree(ctx context.Context, dir, commit string) (bool, error) {
+	top, err := output(ctx, dir, "git", "rev-parse", "--show-toplevel")
+	if err != nil || commit == "" {
+		return true, err
+	}
+	folders, err := output(ctx, top, "go", "list", "-deps", "-f", "{{if and .Module .Module.Main}}{{.Dir}}{{end}}", "./"+sources[0])
+	if err != nil {
+		return false, err
+	}
+	args := []string{"diff", "--name-only", "--end-of-options", commit, "--", "go.mod", ":!test", ":!*_test.go"}
+	for folder := range strings.Lines(folders) {
+		folder = strings.TrimSpace(folder)
+		args = append(args, ":(glob)"+folder+"/*.go", ":(glob)"+folder+"/*.sql")
+	}
+	changed, err := output(ctx, top, "git", args...)
+	if err != nil {
+		return false, fmt.Errorf(notInHistory, commit, err)
+	}
+	return changed == "", nil
+}
+
+const notInHistory = "%s is not in the history here; a shallow clone needs git fetch --unshallow: %w"
 
 func keptAs(top, commit string) (string, error) {
 	digest := sha256.New()

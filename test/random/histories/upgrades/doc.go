@@ -15,9 +15,22 @@
 //	make histories ARGS='-from a31056e4 -to e0af4f26'
 //	make histories ARGS='-from a31056e4 -v -replay "consumer billing; send o1; upgrade all migrate; send o2 event_type alias"'
 //
+// # This tree alone
+//
+// A comparison can't show what both runs get wrong. So with -alone, and with -from a commit that has this tree's library, each story
+// is played once and judged by what its program asks for (reading.go). No message is taken out, and the judge (alone.go) reports:
+//
+//	surplus   a booking or a charge that the program has not asked for
+//	vanished  a message that has neither its effect nor a dead letter, or a booking that is not paid
+//	stalled   services that don't come to rest, or a message or saga that is retried without end
+//
+// A dead letter, a message behind one, a parked saga and a refused start are always right.
+//
+//	make histories ARGS='-alone -histories 1000'
+//
 // # What is left out
 //
-// Each consumer has booked something before the first upgrade. Otherwise nothing in its database says that it has run.
+// In a comparison, each consumer has booked something before the first upgrade. Otherwise nothing in its database says that it has run.
 // Services change only at rest, and none is killed; see test/compat/upgrade for that. There is no relay, no operator, and no other store
 // or broker.
 package upgrades

@@ -36,6 +36,8 @@ type leftover struct {
 
 func (l leftover) intent() string { id, _, _ := strings.Cut(l.Message, "/"); return id }
 
+func (l leftover) waits() bool { return strings.HasPrefix(l.Why, waits) }
+
 // fault is a way in which books are wrong.
 type fault struct {
 	verdict, what, why string

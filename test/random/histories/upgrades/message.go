@@ -144,7 +144,8 @@ func (m sent) headers() map[string]string {
 	return all
 }
 
-func (m sent) payload() string {
+// document is the payload without its envelope.
+func (m sent) document() string {
 	document := fmt.Sprintf(`{"order_id":%q,"cents":%s,"account":%q,"seq":%d,"note":"thanks"}`, m.Name, m.cents(), m.account(), m.version())
 	if m.kind() == shop.Scans {
 		document = fmt.Sprintf(`{"parcel":%q}`, m.Name)
@@ -154,6 +155,11 @@ func (m sent) payload() string {
 			document = change(m, document)
 		}
 	}
+	return document
+}
+
+func (m sent) payload() string {
+	document := m.document()
 	if format := envelopes[m.OneOf("", keysOf(envelopes)...)]; format != "" {
 		document = fmt.Sprintf(format, m.Name, m.typeName(), document, document)
 	}

@@ -20,6 +20,7 @@ type play struct {
 	consumers    script.Story
 	release, new *worker // new is nil if the release runs alone
 	verbose      bool
+	judgedAlone  bool // so nothing depends on what the upgrade finds
 
 	upgraded map[string]bool      // by service
 	running  map[string][]process // likewise
@@ -85,8 +86,14 @@ func (p *play) run(ctx context.Context, s script.Story) (_ books, err error) {
 		}
 	}
 	err = p.read(ctx)
+	for round := 0; p.judgedAlone && err == nil && round < mostRetries && slices.ContainsFunc(p.leftovers, leftover.waits); round++ {
+		err = cmp.Or(p.after(ctx, 6*time.Hour), p.read(ctx))
+	}
 	return p.books, err
 }
+
+// mostRetries is twice what a message takes to use up its attempts.
+const mostRetries = 20
 
 func consumersOf(s script.Story) script.Story {
 	return slices.DeleteFunc(slices.Clone(s), func(one script.Step) bool { return one.Verb != "consumer" })
@@ -188,7 +195,7 @@ func (p *play) deploy(ctx context.Context, step script.Step) error {
 			return err
 		}
 	}
-	if !p.switched {
+	if !p.switched && !p.judgedAlone {
 		if err := p.read(ctx); err != nil {
 			return err
 		}

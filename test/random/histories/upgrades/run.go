@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -18,7 +20,8 @@ import (
 
 // Config says what a run is asked for.
 type Config struct {
-	// From is the commit of the release. To is that of the new library, and defaults to this tree.
+	// From is the commit of the release. To is that of the new library. Both default to this tree. A release with the library of
+	// this tree is judged alone, and nothing is left out.
 	From, To string
 	// Histories is how many are compared. Their seeds begin at Seed, and those that are left out don't count.
 	Histories int
@@ -31,13 +34,14 @@ type Config struct {
 	Verbose bool
 }
 
-// ErrBroke means that an upgrade has changed results that were right.
-var ErrBroke = errors.New("an upgrade has changed the books")
+// ErrBroke means that an upgrade has changed results that were right, or that those of this tree are wrong.
+var ErrBroke = errors.New("the books are wrong")
 
 // run is the state of [Run].
 type run struct {
 	Config
 	release, new *worker
+	alone        bool // the release is this tree
 	beds         []*bed
 	storyOf      func(seed uint64) script.Story
 
@@ -83,8 +87,12 @@ func Run(ctx context.Context, config Config, out io.Writer) (err error) {
 	for _, one := range examples {
 		fmt.Fprintf(out, "\n%d × %v\n\tshortest, from seed %d: %v\n", one.alike, one.fault, one.seed, one.story)
 	}
-	fmt.Fprintf(out, "\nCompared: %d histories with %d messages, in %v. Left out, since the release alone is wrong: %d histories, and %d messages of the others.\n",
-		r.compared, r.messages, took, r.leftOut, r.takenOut)
+	if r.alone {
+		fmt.Fprintf(out, "\nThe release is this tree. Judged alone: %d histories with %d messages, in %v. It has refused to start in %d more.\n", r.compared, r.messages, took, r.leftOut)
+	} else {
+		fmt.Fprintf(out, "\nCompared: %d histories with %d messages, in %v. Left out, since the release alone is wrong: %d histories, and %d messages of the others.\n",
+			r.compared, r.messages, took, r.leftOut, r.takenOut)
+	}
 	fmt.Fprintf(out, "UPGRADES histories=%d broke=%d\n", r.compared, r.broke)
 	if err == nil && r.broke > 0 {
 		return ErrBroke
@@ -99,10 +107,15 @@ func (r *run) open(ctx context.Context) (closeAll func(), err error) {
 		return nil, err
 	}
 	defer os.RemoveAll(scratch)
+	if r.alone, err = isThisTree(ctx, "", r.From); err != nil {
+		return nil, err
+	}
 	if r.release, err = startWorker(ctx, r.From, scratch); err != nil {
 		return nil, err
 	}
-	if r.new, err = startWorker(ctx, r.To, scratch); err != nil {
+	if r.alone && r.To == "" {
+		r.new = r.release
+	} else if r.new, err = startWorker(ctx, r.To, scratch); err != nil {
 		r.release.stop()
 		return nil, err
 	}
@@ -139,8 +152,30 @@ type comparison struct {
 	fault *fault       // of the upgrade
 }
 
+// hung is how a start ends when the worker's patience does.
+var hung = regexp.MustCompile(`has not started|context canceled`)
+
+// judge plays a story with this tree alone. Only a program that is refused at a start is left out.
+func (r *run) judge(ctx context.Context, b *bed, s script.Story) (comparison, error) {
+	got, err := (&play{bed: b, release: r.release, verbose: r.Verbose, judgedAlone: true}).run(ctx, s)
+	switch found, is := errors.AsType[*fault](err); {
+	case is && found.verdict == "refused" && found.what == "start" && !hung.MatchString(found.why):
+		return comparison{story: s, wrong: found}, nil
+	case is:
+		return comparison{story: s, fault: found}, nil
+	case err != nil:
+		return comparison{}, err
+	}
+	return comparison{story: s, fault: got.wrongAlone(consumersOf(s))}, nil
+}
+
 // compare plays a story with the release alone, up to tries times, and then with the upgrade.
 func (r *run) compare(ctx context.Context, b *bed, s script.Story, tries int) (c comparison, _ error) {
+	if r.alone {
+		if c, err := r.judge(ctx, b, s); r.To == "" || err != nil || c.fault != nil || c.wrong != nil {
+			return c, err
+		}
+	}
 	var alone books
 	consumers := consumersOf(s)
 	for c.story = s; ; tries-- {
@@ -179,17 +214,22 @@ func (r *run) compare(ctx context.Context, b *bed, s script.Story, tries int) (c
 	return c, err
 }
 
-// luck returns the surplus of an upgrade if the release alone has it too, once that intent repeats no member. Then the program
-// takes another's message for its own, and the release has only failed to decode it.
+// luck returns the surplus of an upgrade if the release alone has it too, once that intent repeats no member, and spells none otherwise.
+// Then the program takes another's message for its own, and the release has only failed to decode it.
 func (r *run) luck(ctx context.Context, b *bed, c comparison) (wrong, _ error) {
-	plain := slices.Clone(c.story)
+	plain, same := slices.Clone(c.story), []fault{*c.fault}
 	for i, one := range plain {
-		if one.Verb == "send" && one.Name == c.fault.intent {
+		switch id, _ := (sent{Step: one}).content(); {
+		case one.Verb != "send", id != c.fault.intent:
+		case id == one.Name:
 			plain[i].Words = one.Without("repeated", "repeated-key")
+		default: // a scan, whose only order is in the other spelling
+			plain[i].Words = one.Without("both-spellings").With("repeated-key")
+			same = append(same, fault{c.fault.verdict, strings.Replace(c.fault.what, id, one.Name, 1), c.fault.why, one.Name})
 		}
 	}
 	alone, err := (&play{bed: b, release: r.release}).run(ctx, plain)
-	if err == nil && slices.ContainsFunc(alone.faults(consumersOf(plain)), func(f *fault) bool { return *f == *c.fault }) {
+	if err == nil && slices.ContainsFunc(alone.faults(consumersOf(plain)), func(f *fault) bool { return slices.Contains(same, *f) }) {
 		return fmt.Errorf("only its form keeps the release from the same: %w", c.fault), nil
 	}
 	return nil, err

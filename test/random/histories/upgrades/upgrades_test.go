@@ -1,6 +1,7 @@
 package upgrades
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"regexp"
@@ -33,8 +34,8 @@ func releases(t *testing.T) (commits []string) {
 
 func TestUpgrades_KeepTheBooksOfEachRelease(t *testing.T) {
 	t.Parallel()
-	for _, release := range releases(t) {
-		t.Run(release, func(t *testing.T) {
+	for _, release := range append(releases(t), "") {
+		t.Run(cmp.Or(release, "this tree alone"), func(t *testing.T) {
 			var out strings.Builder
 			config := Config{From: release, Histories: extent.Of(6, 30), Seed: extent.Seed(t), Beds: 6}
 			err := Run(t.Context(), config, &out)
@@ -81,6 +82,21 @@ func TestUpgrades_FindTheBreaksOfARelease(t *testing.T) {
 		require.NoError(t, found.wrong)
 		require.Nil(t, found.fault)
 	})
+}
+
+// A lenient consumer finds a member in another spelling, which its release has not.
+func TestUpgrades_BookNoScanThatAReleaseCouldNotRead(t *testing.T) {
+	t.Parallel()
+	r := &run{Config: Config{From: "a31056e4", Histories: 1, Beds: 1}}
+	closeAll, err := r.open(t.Context())
+	require.NoError(t, err)
+	t.Cleanup(closeAll)
+	const story = "consumer billing whole-event; send m1 cloudevent; upgrade all migrate; send m2 nameless both-spellings cloudevent scan"
+	require.Nil(t, faultOf(t, r, story))
+
+	found, err := r.compare(t.Context(), r.beds[0], parse(t, story+" alias"), 1)
+	require.NoError(t, err)
+	require.ErrorContains(t, found.wrong, "only its form keeps the release from the same", "the program states no name like depot.scan")
 }
 
 func TestJudge_NoticesEachDifference(t *testing.T) {

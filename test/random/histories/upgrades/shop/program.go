@@ -269,8 +269,11 @@ func (p part) charge(ctx context.Context, e entry) error {
 			err = fmt.Errorf("the provider answers %s", answer.Status)
 		}
 	}
-	if err != nil {
-		return dedup.RetryAfter(provider.Mark(ctx, err), Pause)
+	switch {
+	case err == nil:
+		return nil
+	case p.Name == "payments" && p.Has("no-defer"): // a Pause would be that of its stream
+		return dedup.Permanent(provider.Mark(ctx, err))
 	}
-	return nil
+	return dedup.RetryAfter(provider.Mark(ctx, err), Pause)
 }
