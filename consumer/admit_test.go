@@ -119,7 +119,7 @@ func TestRedriven_ARenamedConsumerKeepsTheCopyForItsFormerName(t *testing.T) {
 		l.fail("a1", nil)
 		deliver("from-the-start", message.NewMessage("a1", []byte("a1")))
 		sent := redriveOnly(t, l.store, "former")
-		for _, name := range []string{"older", "from-the-start", "renamed"} {
+		for _, name := range []string{"older", "from-the-start", "renamed"} { // the last comes after its wait for the addressee
 			deliver(name, sent.Copy())
 		}
 		require.Equal(t, 2, l.count(consumer.EventDuplicate))
@@ -131,9 +131,36 @@ func TestRedriven_ARenamedConsumerKeepsTheCopyForItsFormerName(t *testing.T) {
 		deliver("former", message.NewMessage("c1", []byte("c1"))) // in the rollout
 		l.fail("c1", nil)
 		time.Sleep(10 * time.Minute)
-		deliver("renamed", redriveOnly(t, l.store, "former"))
+		sent = redriveOnly(t, l.store, "former")
+		time.Sleep(30 * time.Second)
+		deliver("renamed", sent)
 		deliver("renamed", redriveOnly(t, l.store, "renamed"))
 		require.Equal(t, []string{"a1", "a1", "a1", "c1"}, l.after(0))
+	})
+}
+
+func TestRedriven_ANewConsumerWaitsForTheAddresseeAndMakesNoLetter(t *testing.T) {
+	eachLedger(t, func(t *testing.T, l *ledger) {
+		addressee := l.consumer().Middleware(l.handle)
+		l.config.Name = "added"
+		added := l.consumer().Middleware(l.handle)
+		deliver := func(to message.HandlerFunc, msg *message.Message) error {
+			time.Sleep(time.Second)
+			_, err := to(msg)
+			return err
+		}
+		l.fail("a1", dedup.Permanent(errNoAccount))
+		require.NoError(t, deliver(addressee, message.NewMessage("a1", []byte("a1")))) // it reports, and is not due again for a minute
+		l.fail("a1", nil)
+		require.NoError(t, deliver(added, message.NewMessage("b1", []byte("b1"))))
+		sent := redriveOnly(t, l.store, "books")
+		require.ErrorContains(t, deliver(added, sent.Copy()), "has not come for it yet")
+		require.NoError(t, deliver(addressee, sent.Copy()))
+		require.NoError(t, deliver(added, sent.Copy()))
+		letters, err := l.store.Letters(t.Context(), "added", 1)
+		require.NoError(t, err)
+		require.Empty(t, letters)
+		require.Equal(t, []string{"b1", "a1"}, l.after(0))
 	})
 }
 

@@ -26,6 +26,11 @@ import (
 // isRedriven reports whether a message must be delivered alone, where isForeignRedrive sees it.
 func (m *Message) isRedriven() bool { return m.Metadata[headers.Redrive] != "" }
 
+// isRedrivenAfter reports whether a delivery has a copy that was made after a time.
+func (d *delivery) isRedrivenAfter(at time.Time) bool {
+	return !d.isCall() && d.message.isRedriven() && headers.ParseCopy(d.message.Metadata[headers.Redrive]).At.After(at)
+}
+
 // isForeignRedrive reports whether a message is a copy for another consumer, which this one must not handle.
 //
 // Invariant: it declines only what is certain to be the copy itself. A handler may have passed the header on to its
@@ -90,7 +95,7 @@ const (
 
 var errNoAddresseeYet = errors.New("it was redriven for another consumer, which has not come for it yet")
 
-// An addressee reports with its first delivery, unless it has just done so. Others wait addresseeWithin for that.
+// An addressee reports with its copy. Others wait addresseeWithin for that. One of an earlier release does not if it has just reported.
 const addresseeWithin, addresseePause = 30 * time.Second, time.Second
 
 // rollout is how long a consumer's former name may still run beside its new one.
@@ -119,9 +124,12 @@ func (c *Core) fateOf(ctx context.Context, d *delivery, sent headers.Copy) (copy
 	if due := d.due(); due != nil {
 		published = due.At
 	}
+	mayStillCome := all.Now.Sub(published) < addresseeWithin
 	switch {
 	case err != nil || !known:
 		return taken, err
+	case hasFollowed(own, former, sent) && mayStillCome:
+		return awaited, nil
 	case hasFollowed(own, former, sent):
 		return orphaned, nil
 	case sent.At.Sub(former.SeenAt) < 2*reportEvery:
@@ -130,7 +138,7 @@ func (c *Core) fateOf(ctx context.Context, d *delivery, sent headers.Copy) (copy
 		c.LogFault(ctx, slog.LevelWarn, "a redriven copy is acked as that of another consumer, which is silent; this one's claims of that time are swept",
 			"addressee", sent.Consumer, "next", "nothing, unless this is that consumer's new name: then the message has not run")
 		return taken, nil
-	case all.Now.Sub(published) < addresseeWithin:
+	case mayStillCome:
 		return awaited, nil
 	}
 	return untaken, nil

@@ -106,7 +106,7 @@ func (c *Core) report(ctx context.Context, d *delivery) {
 	if lanes := d.lanes(); lanes != nil && !d.stamp.IsZero() && !lanes.Floor.IsZero() { // a reread begins there
 		lower(&r.oldest, lanes.Floor.Add(-now).UnixMicro())
 	}
-	if int64(now) < due {
+	if int64(now) < due && !d.isRedrivenAfter(r.since.Add(time.Duration(due)-reportEvery)) { // other consumers wait for it; see fateOf
 		return
 	}
 	outage := c.breaker.pending()
