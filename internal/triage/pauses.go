@@ -34,7 +34,7 @@ type Pause struct {
 func (f Facts) PauseOf(consumer string, signed *contract.Contract, since time.Time) Pause {
 	p := Pause{Since: since, Oldest: since, Sagas: f.Standings[consumer].Sagas}
 	if last := signed.Last(); last != nil {
-		p.last = *last
+		p.last, p.Sagas.Commands = *last, p.Sagas.Commands || last.Commands
 	}
 	if fact := f.Standings[consumer]; !fact.At.IsZero() && fact.Backlog != (horizon.Backlog{}) {
 		p.last.Backlog = fact.Backlog

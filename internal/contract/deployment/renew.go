@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/standing"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -99,7 +100,7 @@ func (r *Deployment) renew(ctx context.Context, all contracts, now time.Time) er
 		}
 		own := &c.Deployments[c.Find(w.Terms)]
 		if !own.Pauses { // release e0af4f26 has saved it, or a restore has lost it
-			own.Pauses, own.Backlog = r.follows, w.backlog
+			own.Pauses, own.Backlog, own.Commands = r.follows, w.backlog, w.sagas(standing.Sagas{}, now).Commands
 		}
 	})
 	for _, name := range slices.Sorted(maps.Keys(all.byName)) {

@@ -17,6 +17,7 @@ import (
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/standing"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/store"
 )
@@ -207,6 +208,7 @@ func (r *Deployment) enter(c *contract.Contract, d *Consumer, began contract.Rea
 	}
 	own.See(now)
 	own.With, own.Pauses, own.Backlog, own.OwnKey = nil, r.follows, d.backlog, d.OwnKey
+	own.Commands = d.sagas(standing.Sagas{}, now).Commands
 	if d.BehindLoop && d.OwnKey != "" && !slices.Contains(c.OwnKeys, d.OwnKey) {
 		c.OwnKeys = append(c.OwnKeys, d.OwnKey)
 	}
