@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/horizon"
@@ -126,7 +124,7 @@ func (c *Client) Rewind(_ context.Context, group, name string, to horizon.Positi
 		offset = max(offset, t.deleted)
 		begins.Offsets = map[int32]int64{0: int64(offset)}
 		if g := t.groups[group]; g != nil && offset < g.next {
-			t.groups[group] = newGroup(slices.Min(append(slices.Collect(maps.Keys(g.unacked)), offset)), g.ordered)
+			t.groups[group] = newGroup(min(g.floor(), offset), g.ordered)
 		}
 		return nil
 	})
@@ -150,7 +148,7 @@ func (c *Client) Standing(_ context.Context, group, name string, last horizon.Ma
 		found.Backlog.Keeps = c.log.keeps
 		next := int64(t.deleted)
 		if g, ok := t.groups[group]; ok {
-			floor := slices.Min(append(slices.Collect(maps.Keys(g.unacked)), g.next))
+			floor := g.floor()
 			next, found.Unread = int64(floor), new(int64(len(t.messages)-g.next+len(g.unacked)))
 			if floor < len(t.messages) {
 				found.Oldest = t.messages[floor].At

@@ -42,11 +42,11 @@ func (g *group) skipTo(first int) {
 	}
 }
 
+func (g *group) floor() int { return slices.Min(append(slices.Collect(maps.Keys(g.unacked)), g.next)) }
+
 // reset goes back to the oldest unacked message. The acked ones behind it come again too.
 func (g *group) reset() {
-	for offset := range g.unacked {
-		g.next = min(g.next, offset)
-	}
+	g.next = g.floor()
 	clear(g.unacked)
 	clear(g.due)
 }

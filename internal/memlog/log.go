@@ -71,6 +71,17 @@ func (l *Log) Stored(topic string) []Message {
 	return stored
 }
 
+// Floor returns the offset of the oldest kept message that a group has not acked, or else that of the next message.
+func (l *Log) Floor(name, topic string) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	t := l.topic(topic)
+	if g, ok := t.groups[name]; ok {
+		return g.floor()
+	}
+	return t.deleted
+}
+
 // Rewind replaces a group by one that begins with the first message at or after a time. The zero time deletes the group, and an
 // unknown group stays unknown. No process may be subscribed to the group.
 func (l *Log) Rewind(name, topic string, to time.Time) {

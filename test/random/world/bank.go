@@ -44,8 +44,8 @@ var bankFaults = map[string]fakeprovider.Fault{
 	"gateway": fakeprovider.BadGateway, "breaks": fakeprovider.Break, "pays-and-breaks": fakeprovider.ChargeAndBreak,
 }
 
-// cents is the amount of every movement.
-const cents = 100
+// centsOf returns the amount of each movement for an intent. Some intents have the same.
+func centsOf(id string) int64 { return 100 + int64(id[len(id)-1]%3) }
 
 // bank is the payment provider. It has no socket. Unlike a real one, it makes a second refund if it is asked to.
 type bank struct {
@@ -100,7 +100,7 @@ func (b *bank) client(killed <-chan struct{}) func(ctx context.Context, kind, id
 			if i > 0 && b.ledger.failsBetweenCalls(kind, id) {
 				return errors.New("an error of its own")
 			}
-			if err := b.post(provider.WithAmount(provider.WithStep(ctx, call), cents, "EUR"), transport, lineOf(call, id)); err != nil {
+			if err := b.post(provider.WithAmount(provider.WithStep(ctx, call), centsOf(id), "EUR"), transport, lineOf(call, id)); err != nil {
 				return err
 			}
 		}
@@ -174,14 +174,18 @@ func (l line) RoundTrip(request *http.Request) (answer *http.Response, err error
 	b := l.bank
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	asked := request.Header.Get(fakeprovider.IntentHeader)
+	if b.away {
+		b.noteFault(asked, fakeprovider.LoseRequest)
+	}
 	if b.away || bell.Closed(l.killed) {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 	}
-	asked := request.Header.Get(fakeprovider.IntentHeader)
 	if id, isCharge := strings.CutPrefix(asked, lineOf("charge", "")); isCharge && b.ledger.declines(id) {
 		b.fake.Plan(asked, fakeprovider.Decline)
 	} else if len(b.faults) > 0 {
 		b.fake.Plan(asked, b.faults[0])
+		b.noteFault(asked, b.faults[0])
 		b.faults = b.faults[1:]
 	}
 	defer func() {
@@ -192,6 +196,18 @@ func (l line) RoundTrip(request *http.Request) (answer *http.Response, err error
 	recorder := httptest.NewRecorder()
 	b.fake.Handler().ServeHTTP(recorder, request)
 	return recorder.Result(), nil
+}
+
+func (b *bank) noteFault(call string, met fakeprovider.Fault) {
+	kind, id, _ := strings.Cut(strings.TrimPrefix(call, feeOf), " ")
+	line := b.ledger.intent(id).lineOfCall(kind)
+	if met != "" {
+		b.ledger.mark(upset, line)
+		b.ledger.mark(doubted, line)
+	}
+	if met == fakeprovider.Break || met == fakeprovider.ChargeAndBreak {
+		b.ledger.mark(spoiled, line)
+	}
 }
 
 func (b *bank) moveByHand(kind, id string) {

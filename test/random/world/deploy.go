@@ -155,7 +155,7 @@ func (o operator) heed(retirement repair.RetireConsumer) bool {
 		}
 	}
 	for _, one := range o.ledger.intents { // they wait behind the first message of their type
-		one.unpublished = one.unpublished || one.Has("credit") && strings.Contains(said, "behind letter")
+		one.unpublished = one.unpublished || one.Has("credit") && !o.isBooked("billing", one) && strings.Contains(said, "behind letter")
 	}
 	return true
 }
@@ -175,7 +175,7 @@ func (w *world) rekey(s step) {
 		return
 	}
 	w.pass(rest)
-	if len(w.judge()) > 0 {
+	if len(w.judge(true)) > 0 {
 		return
 	}
 	w.ledger.endResending()

@@ -6,13 +6,14 @@
 // The files follow a story:
 //
 //	verbs.go      every verb with its words, and how a story is drawn: start here
-//	world.go      plays a story: time, outages, and the end at which all is mended
+//	world.go      plays a story: time and outages. end.go mends all, and asks for the verdict
 //	process.go    starts, stops and kills the processes of a database
 //	program.go    the mall's services. deploy.go changes them. loops.go has the program's own loops
-//	producers.go  what comes from outside. bank.go is the payment provider
+//	producers.go  what comes from outside. bank.go is the payment provider, and refusals.go a broker that refuses events
 //	operator.go   follows `oncebox stuck`. payments.go and restore.go have the longer procedures
-//	ledger.go     what is owed, by the story alone. judge.go compares that with the books, the bank and the broker
-//	known.go      the failures that are not mended yet
+//	ledger.go     what is owed, by the story alone
+//	judge.go      compares that with the books and the bank, events.go with the broker, and letters.go with the operator's work
+//	exemptions.go what the manual does not promise, and to which messages that applies
 //
 // Package site has the servers, in memory or real. Package blind tests the judge. A seed fixes the story, but not the schedule of
 // goroutines. So a failure may need several replays.

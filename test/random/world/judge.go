@@ -1,13 +1,12 @@
 package world
 
 import (
-	"cmp"
-	"encoding/json"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/triage"
+	"github.com/oncebox/oncebox/jobs"
 )
 
 // verdict is the rule that a fault breaks.
@@ -19,9 +18,11 @@ const (
 	revived   verdict = "revived"   // nothing takes effect that was given up, skipped or paused
 	reordered verdict = "reordered" // order holds as far as it is promised
 	causeless verdict = "causeless" // a saga turns back only for a cause in the story
+	stalled   verdict = "stalled"   // nothing waits for a restart
+	needless  verdict = "needless"  // the operator has work only for a cause in the story
 )
 
-var verdicts = []verdict{doubled, vanished, revived, reordered, causeless}
+var verdicts = []verdict{doubled, vanished, revived, reordered, causeless, stalled, needless}
 
 // fault is a broken rule. Faults with the same text are of one kind.
 type fault struct {
@@ -35,39 +36,6 @@ func (f fault) String() string { return string(f.verdict) + ": " + f.text + ": "
 // mayPass reports whether time or the operator may still mend a fault.
 func (f fault) mayPass() bool { return f.verdict == vanished }
 
-// The exemptions are all that the ledger lets go, or that stories leave out. Each is a sentence of docs/guarantees.md.
-const (
-	// A producer resends for six days at most.
-	withinRetention = "This covers only writes in the handler's transaction, under a stable [key](consumers.md#keys), within the"
-	// After a change of keys, no producer resends what it has sent before.
-	stableKey = withinRetention
-	// Nor is a backup from before it restored, if a receiver goes by IDs that derive from those keys.
-	backupAfterRekey = "A restore to before a change of keys gives events other IDs, and the service warns of that."
-	// An event may take effect twice if its relay is killed, and the next one comes after the broker has deleted it.
-	copyOutlasts = "A relay's copy that comes later than that runs again, and the relay warns."
-	// An order that the operator has seen as a dead letter may have been passed.
-	lettersArePassed = "Without `HoldKey`, later messages overtake a dead letter"
-	// So may a credit.
-	unhandledIsPassed = "They always overtake a message whose type has never had a handler."
-	// A saga may time out once a fault has met a payment whose outcome only an operator can find out.
-	unknownWaits = "Otherwise it may need an operator."
-	// With Abandon, nothing is owed for an invoice once a fault has met the payments.
-	abandons = "An unknown outcome is repeated only if the [recovery path](payments.md#recovery-paths) allows it."
-	// Nothing more is owed for an order whose messages an erasure has dropped.
-	erasureDrops = "and messages that `erase --drop` removes, are never handled."
-	// Nor for one that was old enough to be among a loss, once `oncebox stuck` has named that.
-	lossIsSaid = "If the broker deletes messages that a consumer has not read, the service reports that until an operator answers."
-	// A saga may time out once its answer or its payment is among such a loss, or one of them or its command has waited past its consumer's retention.
-	goneHoldsNothing = "One that has become a dead letter, or whose loss an operator has acknowledged, holds no timeout."
-	// No event is owed if the retirement of a rebuilt consumer has named its letter.
-	unpublishedIsListed = "Retiring the earlier consumer lists its dead letters for which neither has published."
-)
-
-var exemptions = []string{
-	withinRetention, stableKey, backupAfterRekey, copyOutlasts, lettersArePassed, unhandledIsPassed, unknownWaits, abandons, erasureDrops,
-	lossIsSaid, goneHoldsNothing, unpublishedIsListed,
-}
-
 // audit is one comparison of the ledger with what has happened.
 type audit struct {
 	*world
@@ -75,22 +43,30 @@ type audit struct {
 	moved    map[string]int // at the bank, by line
 	invoices map[string]int // for each order, as their receiver tells them apart
 	found    []fault
+	used     usage
+	// Until the last deployments, credits may lack their handler, and a consumer that was replaced its retirement.
+	noHandler, unretired bool
 }
 
-// judge returns all faults, the gravest first. It takes all that is owed for due.
-func (w *world) judge() []fault {
-	a := &audit{world: w, lines: make(map[string]int), moved: make(map[string]int), invoices: w.invoices()}
-	late := w.lateCopies()
+// judge returns all faults, the gravest first. It takes all that is owed for due, except what needs a deployment that may still come.
+func (w *world) judge(isDeployed bool) []fault {
+	w.excused = usage{}
+	a := &audit{
+		world: w, lines: make(map[string]int), moved: make(map[string]int), invoices: w.invoices(), used: w.excused,
+		noHandler: !isDeployed && !w.program.credits && mentions(w.story, "credit"), unretired: !isDeployed && w.program.replaced && !w.program.retired,
+	}
+	late := a.checkCopies()
+	a.checkRuns()
 	for _, db := range w.databases {
 		for _, line := range w.books(db) {
 			a.lines[line]++
-			effect, id, _ := strings.Cut(line, " ")
-			a.expect(a.lines[line] != 2 || late[id], doubled, "a line of "+effect+" is booked twice", line)
+			effect, _, _ := strings.Cut(line, " ")
+			a.expect(a.lines[line] != 2+late[line], doubled, "a line of "+effect+" is booked twice", line)
 		}
 	}
 	for _, one := range w.bank.statement() {
 		a.moved[one.String()]++
-		a.expect(a.moved[one.String()] != 2 || late[one.id], doubled, "the bank makes a "+one.kind+" twice", one.id)
+		a.expect(a.moved[one.String()] != 2+late[one.String()], doubled, "the bank makes a "+one.kind+" twice", one.id)
 	}
 	for _, one := range w.ledger.intents {
 		if one.Has("split") {
@@ -101,9 +77,7 @@ func (w *world) judge() []fault {
 			a.checkInvoice(one)
 		case "checkout":
 			a.checkPurchase(one)
-		case "price":
-			a.checkPrice(one)
-		default:
+		case "request", "buy", "hook":
 			a.checkCall(one)
 		}
 	}
@@ -111,9 +85,10 @@ func (w *world) judge() []fault {
 		if r.topic == topicOrders {
 			a.checkReader(r.name)
 		}
-		a.expect(!w.ledger.losses[r.name], vanished, "a loss is not reported", r.name)
+		a.expect(!w.ledger.unreported[r.name], vanished, "a loss is not reported", r.name)
 	}
-	a.checkJob()
+	a.checkPrices()
+	a.checkJobs()
 	a.checkStuck()
 	w.ledger.mu.Lock()
 	defer w.ledger.mu.Unlock()
@@ -122,42 +97,13 @@ func (w *world) judge() []fault {
 	return a.found
 }
 
-// lateCopies returns the intents whose event a killed relay has left unsaved, for longer than the broker keeps it; see [copyOutlasts].
-func (w *world) lateCopies() map[string]bool {
-	late, first := make(map[string]bool), make(map[string]time.Time)
-	if !mentions(w.story, "kill") || w.program.rebuilt || w.keeps() == 0 {
-		return late
-	}
-	for _, one := range slices.Concat(w.site.Stored(topicInvoices), w.site.Stored(topicNotes)) {
-		if at, has := first[one.ID]; !has {
-			first[one.ID] = one.At
-		} else if one.At.Sub(at) > w.keeps() && one.Metadata[headers.Redrive] == "" {
-			late[idIn(one.Payload)] = true
-		}
-	}
-	return late
-}
-
 // books returns the lines of a database, and then those that the operator has added.
 func (w *world) books(db *database) []string {
-	return slices.Concat(w.site.Books(db.number), w.ledger.work[db.number].lines)
-}
-
-func (w *world) invoices() map[string]int {
-	counts, keys := make(map[string]int), make(map[string]bool)
-	for _, one := range w.site.Stored(topicInvoices) {
-		var event invoice
-		check(json.Unmarshal(one.Payload, &event))
-		key := event.Number
-		if w.setup.Has("message-ids") {
-			key = one.ID
-		}
-		if !keys[key] {
-			keys[key] = true
-			counts[event.ID]++
-		}
+	lines := w.site.Books(db.number)
+	for i := range lines {
+		lines[i], _, _ = strings.Cut(lines[i], beforeRun)
 	}
-	return counts
+	return append(lines, w.ledger.work[db.number].lines...)
 }
 
 func (a *audit) expect(holds bool, broken verdict, text, about string) {
@@ -174,41 +120,54 @@ func (a *audit) isGivenUp(effect string, of *intent) bool {
 
 // owe reports a missing effect.
 func (a *audit) owe(exists bool, text, effect string, of *intent) {
-	a.expect(exists || of.lost, vanished, cmp.Or(of.risk, text), lineOf(effect, of.Name))
+	line := lineOf(effect, of.Name)
+	a.expect(exists || a.used.lets(lossIsSaid, a.ledger.lost[line]), vanished, text, line)
 }
 
 func (a *audit) oweLine(effect string, of *intent) {
 	a.owe(a.has(effect, of), "a line of "+effect+" is missing", effect, of)
 }
 
-// checkReader checks the lines of one consumer of orders.
+// goneBy returns the exemption by which a consumer need not handle a message, or nil.
+func (a *audit) goneBy(consumer string, one sentCopy) *exemption {
+	switch {
+	case a.ledger.lost[lineOf(consumer, one.id)]:
+		return lossIsSaid
+	case a.ledger.work[a.homes["shop"].number].erased[lineOf(consumer, one.of.Name)]:
+		return erasureDrops
+	}
+	return nil
+}
+
+// mayBePassed reports whether a message has lost its turn at a consumer.
+func (a *audit) mayBePassed(consumer string, one sentCopy) bool {
+	return a.used.lets(a.ledger.passable[lineOf(consumer, one.id)], true) || a.used.lets(unhandledIsPassed, one.unhandled) ||
+		a.used.lets(a.goneBy(consumer, one), true)
+}
+
+// checkReader checks one consumer of orders, message by message.
 func (a *audit) checkReader(name string) {
-	var owed []*intent
-	for _, one := range a.ledger.copies[a.ledger.from[name]:] {
-		if !slices.Contains(owed, one.of) {
-			owed = append(owed, one.of)
-		}
-	}
+	shop, owed := a.homes["shop"], a.ledger.copies[a.ledger.from[name]:]
+	first := func(of *intent) int { return slices.IndexFunc(owed, func(one sentCopy) bool { return one.of == of }) }
 	for _, one := range a.ledger.intents {
-		switch {
-		case a.isGivenUp(name, one):
-			a.expect(!a.has(name, one), revived, "a dropped letter takes effect", lineOf(name, one.Name))
-		case one.erased:
-		case slices.Contains(owed, one):
-			a.oweLine(name, one)
-		case name == "mailer":
-			a.expect(!a.has(name, one), revived, "a message from before the start point is handled", lineOf(name, one.Name))
-		}
+		a.expect(!a.has(name, one) || !a.isGivenUp(name, one), revived, "a dropped letter takes effect", lineOf(name, one.Name))
+		a.expect(!a.has(name, one) || name != "mailer" || first(one) >= 0, revived, "a message from before the start point is handled", lineOf(name, one.Name))
 	}
-	books := a.site.Books(a.homes["shop"].number)
-	place := func(one *intent) int { return slices.Index(books, lineOf(name, one.Name)) }
-	for i, earlier := range owed {
-		if earlier.passable[name] || earlier.Has("credit") || earlier.erased || earlier.lost {
+	books := a.books(shop)
+	place := func(one sentCopy) int { return slices.Index(books, lineOf(name, one.of.Name)) }
+	isGone := func(one sentCopy) bool { return a.used.lets(a.goneBy(name, one), true) }
+	for i, one := range owed {
+		line := lineOf(name, one.of.Name)
+		if a.isGivenUp(name, one.of) || one.unhandled && a.noHandler {
 			continue
 		}
+		a.expect(a.has(name, one.of) || isGone(one), vanished, "a line of "+name+" is missing", line)
 		for _, later := range owed[i+1:] {
-			passes := later.account() == earlier.account() && place(later) >= 0 && place(later) < place(earlier)
-			a.expect(!passes, reordered, cmp.Or(earlier.risk, "in "+name+", a message passes an earlier one of its key"), lineOf(name, later.Name))
+			if later.of == one.of && later.cents != one.cents {
+				a.expect(a.ledger.work[shop.number].reused[line] || isGone(one) || isGone(later), vanished, "in "+name+", a reused key makes no letter", line)
+			}
+			passes := first(later.of) > i && later.of.account() == one.of.account() && place(later) >= 0 && place(later) < place(one)
+			a.expect(!passes || a.mayBePassed(name, one), reordered, "in "+name+", a message passes an earlier one of its key", lineOf(name, later.of.Name))
 		}
 	}
 }
@@ -220,11 +179,15 @@ func (a *audit) checkInvoice(one *intent) {
 	switch {
 	case a.isGivenUp("invoice", one):
 		a.expect(published == 0, revived, "the event of a dropped letter is published", one.Name)
-	case a.isGivenUp("billing", one), a.isGivenUp("billing-2", one), one.erased && a.program.rebuilt: // the other of the two may have published
+	case a.isGivenUp("billing", one), a.isGivenUp("billing-2", one): // the other of the two may have published
+	case published > 0, a.unretired && !a.has("billing", one):
 	case a.has("billing", one), a.has("billing-2", one):
-		a.owe(published > 0 || one.unpublished, "the event of a handled message is not published", "invoice", one)
+		isGone := func(sent sentCopy) bool { // for the earlier consumer, which was to publish
+			return sent.of == one && !a.has("billing", one) && a.used.lets(a.goneBy("billing", sent), true)
+		}
+		a.owe(a.used.lets(unpublishedIsListed, one.unpublished) || slices.ContainsFunc(a.ledger.copies, isGone), "the event of a handled message is not published", "invoice", one)
 	}
-	if published > 0 && a.setup.Has("reminders") && !one.erased {
+	if published > 0 && a.setup.Has("reminders") {
 		a.oweLine("reminding", one)
 	}
 	charged := a.moved[lineOf("charge", one.Name)] > 0
@@ -232,11 +195,12 @@ func (a *audit) checkInvoice(one *intent) {
 	case published == 0 || !a.setup.Has("paying"):
 	case a.isGivenUp("paying", one):
 		a.expect(!charged, revived, "a dropped payment is made", one.Name)
-	case a.setup.Has("abandon") && (a.ledger.doubts || one.HasAny("flaky", "unbooked")):
+	case charged && a.has("paying", one):
+	case a.used.lets(abandons, a.setup.Has("abandon") && a.ledger.is(doubted, lineOf("paying", one.Name))):
 	case charged:
-		a.owe(a.has("paying", one), "a payment is not booked", "paying", one)
+		a.owe(false, "a payment is not booked", "paying", one)
 	default:
-		a.owe(false, "an invoice is not paid", "charge", one)
+		a.owe(false, "an invoice is not paid", "paying", one)
 	}
 }
 
@@ -251,6 +215,8 @@ func (a *audit) checkFees(one *intent) {
 }
 
 func (a *audit) checkPurchase(one *intent) {
+	a.oweLine("selling", one)
+	a.expect(!a.has("confirm", one) || !a.has("reject", one), doubled, "a purchase is confirmed and rejected", one.Name)
 	reserved := a.lines[lineOf("reserve", one.Name)] - a.lines[lineOf("release", one.Name)]
 	charged := a.moved[lineOf("charge", one.Name)] - a.moved[lineOf("refund", one.Name)]
 	for _, kind := range []string{"charge", "refund"} {
@@ -261,29 +227,34 @@ func (a *audit) checkPurchase(one *intent) {
 		a.owe(reserved > 0, "a confirmed purchase lacks a step", "reserve", one)
 		a.owe(charged > 0 || one.saga() == "layaway", "a confirmed purchase lacks its payment", "charge", one)
 		a.expect(len(one.paid) == one.payments(), doubled, "a purchase is confirmed with too few payments", one.Name)
+		for number := range one.paid {
+			a.expect(a.lines[lineOf("payment", one.paymentNumber(number+1))] > 0 || one.passedByHand, vanished, "a confirmed purchase lacks an event", one.Name)
+		}
 	case a.has("reject", one):
 		a.owe(reserved <= 0, "a step of a rejected purchase is not undone", "release", one)
 		a.owe(charged <= 0, "a step of a rejected purchase is not undone", "refund", one)
 		a.expect(reserved >= 0 && charged >= 0, doubled, "a step is undone more often than done", one.Name)
-		a.expect(a.ledger.hasCauseToTurnBack(one), causeless, "a saga turns back after "+cmp.Or(one.hindrance, "nothing"), one.Name)
+		a.expect(a.mayTurnBack(one, a.used), causeless, "a saga turns back", one.Name)
 	default:
-		a.owe(false, "a saga does not end", "confirm", one)
+		a.owe(false, "a saga does not end", "selling", one)
 	}
 }
 
-// checkPrice expects the latest version, and none after a later one.
-func (a *audit) checkPrice(one *intent) {
-	books := a.site.Books(a.homes["shop"].number)
-	place := func(of *intent) int { return slices.Index(books, lineOf("pricing", of.Name)) }
-	isLatest := true
-	for _, other := range a.ledger.intents {
-		if other.version > one.version {
-			isLatest = false
-			a.expect(place(other) < 0 || place(one) < place(other), reordered, "an older version follows a later one", one.Name)
+// checkPrices expects each version unless a later one has had its turn first, and none after a later one.
+func (a *audit) checkPrices() {
+	books := a.books(a.homes["shop"])
+	place := func(one sentCopy) int { return slices.Index(books, lineOf("pricing", one.of.Name)) }
+	for i, one := range a.ledger.prices {
+		isStale := false
+		for j, other := range a.ledger.prices {
+			if other.of.version > one.of.version && place(other) >= 0 {
+				a.expect(place(one) < place(other), reordered, "an older version follows a later one", one.of.Name)
+				isStale = isStale || j < i || place(one) < 0 && a.mayBePassed("pricing", one)
+			}
 		}
-	}
-	if isLatest {
-		a.oweLine("pricing", one)
+		if !isStale {
+			a.oweLine("pricing", one.of)
+		}
 	}
 }
 
@@ -296,18 +267,18 @@ func (a *audit) checkCall(one *intent) {
 	} else if !one.answered.IsZero() || a.has("request", one) {
 		a.oweLine("noting", one)
 	}
-	a.owe(!one.unanswered || !one.mayBeResent(), "a client that is "+one.OneOf("patient", "eager")+" gets no answer", "answer", one)
+	a.owe(!one.unanswered || a.used.lets(withinRetention, !one.mayBeResent()), "a client that is "+one.OneOf("patient", "eager")+" gets no answer", "answer", one)
 }
 
-func (a *audit) checkJob() {
-	last := time.Now().Add(-time.Minute).Truncate(time.Hour)
-	if a.setup.Has("job") && last.After(a.began) {
-		ran := a.lines[closingOf(last)]+a.lines[closingOf(last.Add(time.Hour))] > 0
-		a.expect(ran, vanished, "a job misses its last run", closingOf(last))
-	}
-	if a.shopPays("dues") && last.After(a.began) {
-		paid := a.bank.has("charge", duesOf(last)) || a.bank.has("charge", duesOf(last.Add(time.Hour)))
-		a.expect(paid, vanished, "a job misses its last payment", duesOf(last))
+// checkJobs expects a run for the last time, for each at which the job could run, and for all if it catches up.
+func (a *audit) checkJobs() {
+	due := a.ledger.work[a.homes["shop"].number].due
+	for _, job := range a.jobs() {
+		for at := a.began.Truncate(job.every).Add(job.every); !at.After(time.Now()); at = at.Add(job.every) {
+			line := job.lineAt(at)
+			isOwed := due[line] || job.catchUp == jobs.All || time.Since(at) < job.every
+			a.expect(a.lines[line]+a.moved[line] > 0 || a.used.lets(missedTimes, !isOwed), vanished, "a job misses a run of "+job.effect, line)
+		}
 	}
 }
 
@@ -315,7 +286,8 @@ func (a *audit) checkJob() {
 func (a *audit) checkStuck() {
 	for _, db := range a.databases {
 		for _, need := range a.operatorAt(db, nil).needs() {
-			a.expect(false, vanished, "advice does not end "+string(need.Kind), need.String())
+			waits := a.unretired && need.Whose == "billing" || a.noHandler && (need.Kind == triage.DeadLetters || need.Kind == triage.HeldKeys)
+			a.expect(waits, vanished, "advice does not end "+string(need.Kind), need.String())
 		}
 	}
 }

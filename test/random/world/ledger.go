@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/lifecycle"
+	"github.com/oncebox/oncebox/test/random/world/site"
 )
 
 // ledger knows what is owed, from what producers have sent and what the operator has done. It never asks oncebox.
@@ -17,11 +18,16 @@ type ledger struct {
 	// Only the story's goroutine uses these.
 	intents []*intent
 	copies  []sentCopy     // the topic of orders
+	prices  []sentCopy     // and that of prices
 	from    map[string]int // the first of the copies that is for a consumer
 	work    [3]handwork    // by database
-	doubts  bool           // a payment may wait for an operator
-	// losses has the consumers that had a backlog while the broker deleted messages: true if one was certainly theirs, until that is reported.
-	losses map[string]bool
+	// deleted has the messages that the broker has deleted before a consumer's ack, and unreported the consumers whose loss is not known yet.
+	deleted    map[string][]site.Message
+	unreported map[string]bool
+	// lost has those messages once the operator has given them up, and their effects. passable has the messages that have lost their turn.
+	// Both name a message by the line of its consumer and its ID.
+	lost     map[string]bool
+	passable map[string]*exemption
 	// warned has the consumers whose last pause has said that sagas will turn back.
 	warned map[string]bool
 
@@ -31,8 +37,38 @@ type ledger struct {
 	causes     map[string]bool // the intents and formats that fail, and the consumers whose pause still has its reason
 	runs       map[string]int  // by line
 	paused     map[string]time.Time
-	excused    map[string]bool // the purchases that have a cause to turn back
+	marks      map[marked]bool
+	began      map[string]time.Time // by the name of a run
 	trespasses []fault
+}
+
+// mark is something that the story has done to one line or intent.
+type mark int
+
+const (
+	failed   mark = iota // the line's handler has failed for a lasting cause
+	upset                // a call for the line has met a fault of the bank
+	spoiled              // that fault was an answer which the bank may give to each retry
+	doubted              // the line's payment has met a fault of the bank, its process or its database
+	rejected             // the intent was refused by the depot or the bank, or canceled
+	refused              // the broker has refused an event of the intent for a lasting cause
+)
+
+type marked struct {
+	mark mark
+	name string
+}
+
+func (l *ledger) mark(as mark, name string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.marks[marked{as, name}] = true
+}
+
+func (l *ledger) is(as mark, name string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.marks[marked{as, name}]
 }
 
 // intent is an order, a purchase or a call, as its step describes it. Only that step is used by handlers.
@@ -41,23 +77,18 @@ type intent struct {
 	sent time.Time
 	// final means that its producer sends it no more.
 	final bool
-	// risk says how one of its messages may have been lost unread, or is "". It is no excuse, and only names the fault.
-	risk string
-	// deleted means that the broker may have deleted one of its messages unread, and lost that the operator has since given such up.
-	deleted, lost bool
 	// unpublished means that a retirement has named its letter as one for which nothing was published.
 	unpublished bool
-	// holds means that the shop has had HoldKey ever since an order was sent. passable has the consumers in which it has lost its turn.
-	holds    bool
-	passable map[string]bool
-	// erased means that an erasure has dropped all of an order that was waiting.
-	erased bool
+	// holds means that the shop has had HoldKey ever since an order or a price was sent.
+	holds bool
 	// version is that of a price.
 	version int
-	// paid has the times of a purchase's payments.
-	paid []time.Time
-	// hindrance is what else a purchase has met that is no cause to turn back, or "".
-	hindrance string
+	// paid has the times of a purchase's payments. passedByHand means that the operator has marked the wait for one as done.
+	paid         []time.Time
+	passedByHand bool
+	// waited is for how long the commands of a purchase could not be answered. turnsBack is why it may turn back, or nil.
+	waited    time.Duration
+	turnsBack *exemption
 	// A call is unanswered while its client tries, and held while it gets 409. answered is the time of its last success.
 	unanswered, held bool
 	answered         time.Time
@@ -66,28 +97,37 @@ type intent struct {
 	refused  time.Time
 }
 
+// sentCopy is one message of an order or a price.
 type sentCopy struct {
-	of *intent
-	at time.Time
+	of    *intent
+	id    string
+	at    time.Time
+	cents int
+	// unhandled means that its type had no handler yet.
+	unhandled bool
 }
 
-// handwork is what the operator has done in a database. A restore takes it back.
+// handwork is what the operator has done and seen in a database. A restore takes it back.
 type handwork struct {
-	lines   []string
-	givenUp map[string]bool // by line
+	lines []string
+	// By line: the dropped letters, those of a reused key, what an erasure may have dropped, and the runs that jobs owe.
+	givenUp, reused, erased, due map[string]bool
 }
 
-func (h handwork) clone() handwork { return handwork{slices.Clone(h.lines), maps.Clone(h.givenUp)} }
+func (h handwork) clone() handwork {
+	return handwork{slices.Clone(h.lines), maps.Clone(h.givenUp), maps.Clone(h.reused), maps.Clone(h.erased), maps.Clone(h.due)}
+}
 
 func lineOf(effect, id string) string { return effect + " " + id }
 
 func newLedger() *ledger {
 	l := &ledger{
 		from: make(map[string]int), byName: make(map[string]*intent), causes: make(map[string]bool), runs: make(map[string]int),
-		paused: make(map[string]time.Time), excused: make(map[string]bool), losses: make(map[string]bool), warned: make(map[string]bool),
+		paused: make(map[string]time.Time), marks: make(map[marked]bool), began: make(map[string]time.Time), warned: make(map[string]bool),
+		deleted: make(map[string][]site.Message), unreported: make(map[string]bool), lost: make(map[string]bool), passable: make(map[string]*exemption),
 	}
 	for i := range l.work {
-		l.work[i].givenUp = make(map[string]bool)
+		l.work[i] = handwork{nil, map[string]bool{}, map[string]bool{}, map[string]bool{}, map[string]bool{}}
 	}
 	return l
 }
@@ -99,10 +139,13 @@ func (l *ledger) begin(s step) *intent {
 	if l.byName[s.Name] != nil {
 		return nil
 	}
-	one := &intent{step: s, sent: time.Now(), passable: make(map[string]bool)}
+	one := &intent{step: s, sent: time.Now()}
 	l.intents, l.byName[s.Name] = append(l.intents, one), one
 	if s.HasAny("broken", "failing", "declined", "unbooked", "no-stock") {
 		l.causes[s.Name] = true
+	}
+	if s.HasAny("bounced", "oversized") {
+		l.causes[eventsOf(s.Name)] = true
 	}
 	return one
 }
@@ -114,7 +157,7 @@ func (l *ledger) intent(name string) *intent {
 	if one := l.byName[name]; one != nil {
 		return one
 	}
-	return &intent{final: true, passable: make(map[string]bool)}
+	return &intent{final: true}
 }
 
 // mayBeResent keeps producers within the retention; see [withinRetention].
@@ -123,6 +166,14 @@ func (i *intent) mayBeResent() bool { return !i.final && time.Since(i.sent) < 6*
 // backsOff is for the client of "buy", which tries once an hour after three failures, unless it is eager.
 func (i *intent) backsOff() bool {
 	return i.Verb == "buy" && !i.Has("eager") && i.refusals >= 3 && time.Since(i.refused) < time.Hour
+}
+
+// lineOfCall returns the line in which a charge or a refund is booked.
+func (i *intent) lineOfCall(kind string) string {
+	if i.Verb == "send" {
+		kind = "paying"
+	}
+	return lineOf(kind, i.Name)
 }
 
 func (i *intent) account() string { return i.OneOf("account", "other-account") }
@@ -136,6 +187,8 @@ func (i *intent) payments() int { return map[string]int{"transfer": 1, "layaway"
 func (i *intent) commands() int {
 	return map[string]int{"card": 2, "transfer": 2, "layaway": 1, "direct": 2}[i.saga()] // a call to the bank counts as one
 }
+
+func (i *intent) paymentNumber(n int) string { return fmt.Sprint(i.Name, "p", n) }
 
 func (i *intent) isPaidInTime() bool {
 	return len(i.paid) == i.payments() && !slices.ContainsFunc(i.paid, func(at time.Time) bool { return at.Sub(i.sent) >= paymentTimeout })
@@ -163,44 +216,31 @@ func (l *ledger) beginRebuild(isDeleted func(time.Time) bool) {
 	l.from["billing-2"] = first
 }
 
-// noteDeletion is for a consumer that had a backlog while the broker deleted the messages from before a time.
-func (l *ledger) noteDeletion(consumer string, before time.Time, isCertain bool) {
-	l.losses[consumer] = l.losses[consumer] || isCertain
-	for _, one := range l.intents {
-		one.deleted = one.deleted || !one.sent.After(before)
-	}
-}
-
 // movesSagas reports whether a consumer takes the answers or the payments of purchases.
 func movesSagas(consumer string) bool {
 	return slices.Contains([]string{"answering", "clearing", "deposit", "balance"}, consumer)
 }
 
-// giveUpLost is what the operator does about a reported loss. It reports whether the consumer can have had one.
-func (l *ledger) giveUpLost(consumer string) bool {
-	_, may := l.losses[consumer]
-	if may {
-		l.losses[consumer] = false
-		for _, one := range l.intents {
-			one.lost = one.deleted
-			if one.lost && movesSagas(consumer) {
-				l.excuse(one.Name)
-			}
-		}
-	}
-	return may
-}
-
-func (l *ledger) excuse(purchase string) {
+// beginRun returns the name of a handler's run that publishes.
+func (l *ledger) beginRun() string {
+	name := l.freshNumber()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.excused[purchase] = true
+	l.began[name] = time.Now()
+	return name
 }
 
-func (l *ledger) hasCauseToTurnBack(purchase *intent) bool {
+func (l *ledger) timeOfRun(name string) time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.excused[purchase.Name] || l.doubts || !purchase.isPaidInTime()
+	return l.began[name]
+}
+
+// trespass notes a fault that the end of the story won't show.
+func (l *ledger) trespass(found fault) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.trespasses = append(l.trespasses, found)
 }
 
 func (l *ledger) freshNumber() string {
@@ -251,12 +291,13 @@ func (l *ledger) failureOf(effect, id string) error {
 		return errors.New("try again")
 	case !l.causes[id]:
 	case one.Has("broken") && (effect == "billing" || effect == "pricing"):
+		l.marks[marked{failed, lineOf(effect, id)}] = true
 		return dedup.Permanent(errors.New("a bug"))
 	case one.Has("no-stock") && effect == "reserve":
-		l.excused[id] = true
+		l.marks[marked{rejected, id}] = true
 		return dedup.Permanent(errors.New("no stock"))
 	case one.Has("failing") && slices.Contains([]string{"billing", "billing-2", "auditing", "reserve"}, effect), one.Has("unbooked") && effect == "paying":
-		l.excused[id] = true
+		l.marks[marked{failed, lineOf(effect, id)}] = true
 		return errors.New("a table is missing")
 	}
 	return nil
@@ -271,7 +312,7 @@ func (l *ledger) failsBetweenCalls(kind, id string) bool {
 	if !one.Has("flaky") || l.runs[lineOf(feeOf+kind, id)] > 1 {
 		return false
 	}
-	l.excused[id] = true
+	l.marks[marked{doubted, one.lineOfCall(kind)}] = true
 	return true
 }
 
@@ -282,7 +323,7 @@ func (l *ledger) declines(id string) bool {
 	if !one.Has("declined") || !l.causes[id] {
 		return false
 	}
-	l.excused[id] = true
+	l.marks[marked{rejected, id}], l.marks[marked{failed, one.lineOfCall("charge")}] = true, true
 	return true
 }
 
@@ -301,11 +342,6 @@ func (l *ledger) hasPause() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.paused) > 0
-}
-
-// hasWarnedPause reports whether the operator knows that sagas turn back for a pause.
-func (l *ledger) hasWarnedPause() bool {
-	return slices.ContainsFunc(slices.Collect(maps.Keys(l.warned)), func(consumer string) bool { return l.warned[consumer] && l.isPaused(consumer) })
 }
 
 // noteRun is called when a handler starts.

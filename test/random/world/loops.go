@@ -27,7 +27,7 @@ func (w *world) connectFeed(p *process) (disconnect func()) {
 	if !w.setup.Has("fed") {
 		return func() {}
 	}
-	connection, err := p.link.Broker().Connect(context.Background(), broker.Service{Logger: w.logger()})
+	connection, err := w.brokerOf(p).Connect(context.Background(), broker.Service{Logger: w.logger()})
 	check(err)
 	sink, err := connection.Sink(context.Background())
 	check(err)

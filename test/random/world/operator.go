@@ -67,7 +67,7 @@ func (o operator) follow(need triage.Need) {
 		case repair.IfCauseFixed:
 			return o.ledger.isFixed(need.Whose)
 		case repair.IfMadeUp:
-			if _, runs := o.reader(need.Whose); !o.ledger.giveUpLost(need.Whose) && runs {
+			if r, runs := o.reader(need.Whose); runs && !o.giveUpLost(r) {
 				o.faults = append(o.faults, fault{vanished, "a loss is reported where none was", need.String()})
 			}
 			return true
@@ -91,6 +91,11 @@ func (o operator) follow(need triage.Need) {
 		for _, one := range o.letters(look) {
 			o.decideLetter(one)
 		}
+	case repair.ListParked:
+		check(look.Each(context.Background(), o.store, func(one store.ParkedMessage) bool {
+			o.decideParked(one)
+			return true
+		}))
 	case repair.ListRecords:
 		records, err := o.store.Repairs.ListRecords(context.Background(), look.Query, most)
 		check(err)
@@ -129,6 +134,9 @@ func (o operator) do(action repair.Action) {
 	case repair.Drop:
 		a.Order = byAnn
 		letters, err = a.Do(ctx, o.store)
+	case repair.ChangeParked:
+		a.Order = byAnn
+		_, err = a.Do(ctx, o.store)
 	case repair.Resolve:
 		a.Order = byAnn
 		_, err = a.Do(ctx, o.store)
@@ -190,6 +198,20 @@ func (o operator) sweep() {
 	}
 }
 
+// decideParked leaves a message to the relay, unless that has given it up.
+func (o operator) decideParked(one store.ParkedMessage) {
+	if !one.Dead {
+		return
+	}
+	id := idIn(one.Payload)
+	if !o.ledger.is(refused, id) {
+		o.ledger.trespass(fault{needless, "the relay gives an event up", id + ": " + one.Error})
+	}
+	o.choose(repair.ForParked(one), func(premise repair.Premise) bool {
+		return premise == repair.IfCauseFixed && o.ledger.isFixed(eventsOf(id))
+	})
+}
+
 // letter is a dead letter as a person reads it.
 type letter struct {
 	store.Forecast
@@ -212,17 +234,8 @@ func (o operator) letters(which repair.ListLetters) (all []letter) {
 			continue
 		}
 		one.Letter = whole
-		read := letter{one, o.ledger.intent(o.idOf(whole)), r.name}
-		if r.topic == topicDepot || r.topic == topicTill {
-			read.effect = whole.Metadata["name"]
-		}
-		// Only a letter whose handler has failed, or that can't be read, is promised to hold its key.
-		if !read.intent.holds || o.isLoop(r) || whole.Class == dedup.ClassExpired || whole.Class == dedup.ClassKeyReused {
-			read.intent.passable[r.name] = true
-		}
-		if whole.Class == dedup.ClassExpired && movesSagas(r.name) || one.Prospect == store.TooOld && r.topic == topicDepot {
-			o.ledger.excuse(read.intent.Name)
-		}
+		read := letter{one, o.ledger.intent(o.idOf(whole)), r.effectOf(whole.Metadata)}
+		o.noteLetter(r, read)
 		all = append(all, read)
 	}
 	return all
@@ -323,6 +336,7 @@ func (w *world) bookByHand(effect string, of *intent) {
 	if w.isBooked(effect, of) {
 		return
 	}
+	w.noteHandwork(effect, of)
 	service := "payments"
 	if movementOf(effect) == "" {
 		service = "depot"
@@ -399,7 +413,7 @@ func (o operator) decideSaga(one store.Saga) {
 	case !isCommand && one.Awaiting && len(of.paid) < of.payments():
 		premise = repair.IfGivenUp
 	case !isCommand && one.Awaiting:
-		premise = repair.IfBookedByHand
+		premise, of.passedByHand = repair.IfBookedByHand, true
 	}
 	if !o.choose(repair.ForSagas(choices, one), func(asked repair.Premise) bool { return asked == premise }) {
 		o.tell("nothing is offered if %s: %v", premise, errors.Join(choices.Retry.Err, choices.TurnBack.Err, choices.MarkDone.Err))
@@ -410,13 +424,13 @@ func (o operator) decideSaga(one store.Saga) {
 // letter of this purchase.
 func (w *world) hasOpenCommand(of *intent) bool {
 	ctx := context.Background()
-	return slices.ContainsFunc([]reader{{"stock", topicDepot, "depot"}, {"till", topicTill, "payments"}}, func(r reader) bool {
+	return slices.ContainsFunc(receivers, func(r reader) bool {
 		o := w.operatorAt(w.homes[r.service], nil)
 		unknown, _ := o.store.Resolver.Unresolved(ctx, r.name, 0, 0, 1) // it may have no records
 		deferred, err := triage.DeferralsOf(ctx, o.store)
 		check(err)
 		letters := o.letters(repair.ListLetters{Selection: triage.Selection{Consumer: r.name}})
-		return !w.site.IsRead(r.name, r.topic) || len(unknown) > 0 ||
+		return len(w.site.Unread(r.name, r.topic)) > 0 || len(unknown) > 0 ||
 			slices.ContainsFunc(deferred, func(one store.Deferrals) bool { return one.Consumer == r.name && one.Messages > 0 }) ||
 			slices.ContainsFunc(letters, func(l letter) bool { return l.intent == of })
 	})
@@ -425,13 +439,13 @@ func (w *world) hasOpenCommand(of *intent) bool {
 // giveUp drops the oldest letter of a consumer whose handler has failed, and has had no effect.
 func (w *world) giveUp(s step) {
 	r, ok := w.reader(s.Name)
-	if !ok || w.homes[r.service].away || r.name == "paying" && w.setup.Has("retry-failure") { // then any copy runs again
+	if !ok || w.homes[r.service].away || w.omitted.lets(failureIsRetried, r.name == "paying" && w.setup.Has("retry-failure")) {
 		return
 	}
 	o := w.operatorAt(w.homes[r.service], nil)
 	for _, l := range o.letters(repair.ListLetters{Selection: triage.Selection{Consumer: r.name, Prospect: store.Runs}}) {
-		failed := l.Letter.Class == dedup.ClassPermanent || l.Letter.Class == dedup.ClassExhausted
-		if !failed || w.hasEffect(l.effect, l.intent) {
+		hasFailed := l.Letter.Class == dedup.ClassPermanent || l.Letter.Class == dedup.ClassExhausted
+		if !hasFailed || w.hasEffect(l.effect, l.intent) {
 			continue
 		}
 		o.do(repair.Drop{Letters: l.only()})
@@ -456,7 +470,7 @@ func (w *world) cancel(s step) {
 	check(err)
 	for _, one := range running {
 		if one.Key.ID == s.Name && one.Status == store.SagaRunning {
-			w.ledger.excuse(s.Name)
+			w.ledger.mark(rejected, s.Name)
 			o.do(repair.DecideSagas{Verb: repair.TurnSagaBack, Instances: []dedup.ClaimID{one.ID}})
 		}
 	}
@@ -470,12 +484,14 @@ func (w *world) erase(s step) {
 	}
 	person, err := erasure.NewPerson([]string{one.email()})
 	check(err)
-	one.erased = one.erased || s.Has("drop")
+	if s.Has("drop") {
+		w.noteErasure(one)
+	}
 	w.operatorAt(shop, nil).do(repair.Erase{Person: person, Drop: s.Has("drop")})
 }
 
 func (w *world) pause(s step) {
-	if r, ok := w.reader(s.Name); ok && !w.homes[r.service].away && !w.isLoop(r) {
+	if r, ok := w.reader(s.Name); ok && !w.homes[r.service].away && !w.omitted.lets(pauseNeedsService, w.isLoop(r)) {
 		w.operatorAt(w.homes[r.service], nil).do(repair.PauseConsumer{Consumer: r.name})
 		w.pass(lifecycle.ObeyedWithin + time.Second)
 	}

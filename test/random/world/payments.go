@@ -125,7 +125,7 @@ func (o operator) reconcile(action repair.Reconcile) bool {
 	export, err := compare.NewExport(context.Background(), func(add func(payments.Row) error) (_ payments.Summary, err error) {
 		for i, one := range statement {
 			row := payments.Row{Key: one.key, Object: objectOf(i), Kind: payments.Payment, State: payments.Done}
-			if row.Amount = payments.NewAmount(payments.Entire, cents*int64(math.Pow10(payments.Decimals-2)), "EUR", true); strings.HasSuffix(one.kind, "refund") {
+			if row.Amount = payments.NewAmount(payments.Entire, centsOf(one.id)*int64(math.Pow10(payments.Decimals-2)), "EUR", true); strings.HasSuffix(one.kind, "refund") {
 				row.Kind = payments.Refund
 			}
 			row.Refer(one.reference)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -25,6 +26,9 @@ type process struct {
 	cancel         context.CancelFunc
 	started, ended chan struct{}
 	err            error // set before ended is closed
+	breaks         int   // how many kills and lost answers the ledger knows of
+	// doomed means that it dies before it can save that its next event is published.
+	doomed atomic.Bool
 }
 
 func (p *process) isDead() bool { return bell.Closed(p.link.Killed()) || bell.Closed(p.ended) }
@@ -100,9 +104,12 @@ func (w *world) tryLaunch(db *database) (refusal error) {
 func (w *world) halt(databases ...*database) {
 	var all []*process
 	for _, db := range databases {
-		all, db.processes = append(all, db.processes...), nil
+		all = append(all, db.processes...)
 	}
 	w.haltEach(all)
+	for _, db := range databases {
+		db.processes = nil
+	}
 }
 
 func (w *world) haltEach(processes []*process) {
@@ -115,6 +122,7 @@ func (w *world) haltEach(processes []*process) {
 			w.faults = append(w.faults, fault{vanished, "a service ends by itself", p.err.Error()})
 		}
 	}
+	w.noteBreaks()
 }
 
 // restart deploys the program. If it rolls, the last process runs on beside the new one, until the next deployment.
@@ -135,17 +143,15 @@ func (w *world) stop(s step) {
 	w.halt(db)
 }
 
-// kill kills a process now, or at its nth call of the store from now.
+// kill kills a process now, at its nth call of the store from now, or with "publishing" once the broker has its next event.
 func (w *world) kill(s step) {
-	db := w.homes[s.Name]
-	p := db.running()
-	switch {
+	switch p := w.homes[s.Name].running(); {
 	case p == nil:
-		return
+	case s.Has("publishing"):
+		p.doomed.Store(true)
 	case numberIn(s) == 0:
 		p.link.Kill()
 	default:
 		p.link.KillAt(numberIn(s), s.Has("before"))
 	}
-	w.noteDoubt(db)
 }

@@ -26,24 +26,29 @@ func idIn(payload []byte) string {
 	return ""
 }
 
-// produce stores a message with a new ID. Producers have a way to the broker even while the services don't.
-func (w *world) produce(topic, orderingKey string, value any) {
+// produce stores a message and returns its new ID. Producers have a way to the broker even while the services don't.
+func (w *world) produce(topic, orderingKey string, value any) string {
 	payload, _ := json.Marshal(value) // all messages are plain structs
 	metadata := map[string]string{"name": reflect.TypeOf(value).Name(), outbox.MetadataKey: orderingKey}
-	w.site.Send(topic, site.Message{ID: w.ledger.freshNumber(), Metadata: metadata, Payload: payload})
+	id := w.ledger.freshNumber()
+	w.site.Send(topic, site.Message{ID: id, Metadata: metadata, Payload: payload})
+	return id
 }
+
+// orderCents is the amount of an order, unless it reuses a key.
+const orderCents = 100
 
 func (w *world) send(s step) {
 	s.Verb = "send"
 	if one := w.ledger.begin(s); one != nil {
 		one.holds = w.holdsKeys()
-		w.sendCopy(one, 100, s.Has("unreadable"))
+		w.sendCopy(one, orderCents, s.Has("unreadable"))
 	}
 }
 
 func (w *world) resend(s step) {
 	if one := w.ledger.intent(s.Name); one.mayBeResent() {
-		w.sendCopy(one, 100, s.Has("unreadable"))
+		w.sendCopy(one, orderCents, s.Has("unreadable"))
 	} else {
 		w.tell("no producer sends %s any more", s.Name)
 	}
@@ -52,21 +57,23 @@ func (w *world) resend(s step) {
 // reuse is a retry with a changed amount.
 func (w *world) reuse(s step) {
 	if one := w.ledger.intent(s.Name); one.mayBeResent() {
-		w.sendCopy(one, 101, false)
+		w.sendCopy(one, orderCents+1, false)
 	}
 }
 
 func (w *world) sendCopy(of *intent, cents int, unreadable bool) {
 	sent := order{ID: of.Name, Account: of.account(), Cents: cents, Email: of.email()}
-	w.ledger.copies = append(w.ledger.copies, sentCopy{of, time.Now()})
-	if of.Has("credit") {
-		w.produce(topicOrders, sent.Account, credit(sent))
-		return
-	}
-	if unreadable {
+	made := sentCopy{of: of, at: time.Now(), cents: cents}
+	switch {
+	case of.Has("credit"):
+		made.id, made.unhandled = w.produce(topicOrders, sent.Account, credit(sent)), !w.program.credits
+	case unreadable:
 		sent.Format = w.ledger.newFormat()
+		fallthrough
+	default:
+		made.id = w.produce(topicOrders, sent.Account, sent)
 	}
-	w.produce(topicOrders, sent.Account, sent)
+	w.ledger.copies = append(w.ledger.copies, made)
 }
 
 // price sends a version of the one article.
@@ -79,7 +86,8 @@ func (w *world) price(s step) {
 	if s.Has("late") {
 		one.version = 1000 - len(w.ledger.intents)
 	}
-	w.produce(topicPrices, "article", price{s.Name, "article", one.version})
+	one.holds = w.holdsKeys()
+	w.ledger.prices = append(w.ledger.prices, sentCopy{of: one, id: w.produce(topicPrices, "article", price{s.Name, "article", one.version})})
 	if s.Has("twice") {
 		w.produce(topicPrices, "article", price{s.Name, "article", one.version})
 	}
@@ -101,7 +109,7 @@ func (w *world) pay(s step) {
 		return
 	}
 	one.paid = append(one.paid, time.Now())
-	event := payment{Number: fmt.Sprint(s.Name, "p", len(one.paid)), ID: s.Name}
+	event := payment{Number: one.paymentNumber(len(one.paid)), ID: s.Name}
 	w.produce(topicPayments, s.Name, event)
 	if s.Has("twice") {
 		w.produce(topicPayments, s.Name, event)

@@ -139,7 +139,7 @@ type service[Tx any] struct {
 }
 
 func newService[Tx any](w *world, db *database, p *process, on oncebox.Database[Tx]) service[Tx] {
-	from := p.link.Broker()
+	from := w.brokerOf(p)
 	if p.feed != nil {
 		from = p.feed
 	}
@@ -163,16 +163,10 @@ func newService[Tx any](w *world, db *database, p *process, on oncebox.Database[
 	if db == w.homes["shop"] && w.shopPays("buy") {
 		s.openCashier()
 	}
-	if db == w.homes["shop"] && w.setup.Has("job") {
-		oncebox.AddJob(s.Service, jobs.Config{Name: "closing", Every: time.Hour}, func(ctx context.Context, tx Tx, at time.Time) error {
-			return w.site.Book(ctx, tx, closingOf(at))
-		})
-	}
-	if db == w.homes["shop"] && w.shopPays("dues") {
-		move := w.bank.client(p.link.Killed())
-		s.Job(jobs.Config{Name: collector, Every: time.Hour, Recovery: dedup.SafeToRepeat, Do: func(ctx context.Context, at time.Time) error {
-			return move(ctx, "charge", duesOf(at))
-		}})
+	if db == w.homes["shop"] {
+		for _, one := range w.jobs() {
+			s.addJob(one)
+		}
 	}
 	s.Go(func(ctx context.Context) error {
 		close(p.started)
@@ -182,9 +176,43 @@ func newService[Tx any](w *world, db *database, p *process, on oncebox.Database[
 	return s
 }
 
-func closingOf(at time.Time) string { return "closing " + at.UTC().Format(time.RFC3339) }
+// job books a line at each run, or makes a charge.
+type job struct {
+	effect  string
+	every   time.Duration
+	catchUp jobs.CatchUp
+}
 
-func duesOf(at time.Time) string { return at.UTC().Format(time.RFC3339) }
+func (w *world) jobs() (all []job) {
+	if w.setup.Has("job") {
+		all = append(all, job{"closing", 10 * time.Minute, jobs.Latest}, job{"reporting", day, jobs.All})
+	}
+	if w.shopPays("dues") {
+		all = append(all, job{"charge", time.Hour, jobs.Latest})
+	}
+	return all
+}
+
+func idOfRun(at time.Time) string { return at.UTC().Format(time.RFC3339) }
+
+func (j job) lineAt(at time.Time) string { return lineOf(j.effect, idOfRun(at)) }
+
+func (s service[Tx]) addJob(j job) {
+	config := jobs.Config{Name: j.effect, Every: j.every, CatchUp: j.catchUp}
+	if j.effect == "charge" {
+		move := s.world.bank.client(s.process.link.Killed())
+		config.Name, config.Recovery = collector, dedup.SafeToRepeat
+		config.Do = func(ctx context.Context, at time.Time) error { return move(ctx, j.effect, idOfRun(at)) }
+		s.Job(config)
+		return
+	}
+	oncebox.AddJob(s.Service, config, func(ctx context.Context, tx Tx, at time.Time) error {
+		if at.After(time.Now()) || !at.Equal(at.Truncate(j.every)) {
+			s.world.ledger.trespass(fault{revived, "a job runs off its schedule", j.lineAt(at)})
+		}
+		return s.world.site.Book(ctx, tx, j.lineAt(at))
+	})
+}
 
 func (s service[Tx]) describe() {
 	orders := oncebox.Type[order]{Decode: func(payload []byte) (o order, err error) {
@@ -265,21 +293,26 @@ func (s service[Tx]) bill(ctx context.Context, tx Tx, consumer, id string) error
 	if consumer == "mailer" {
 		return s.run(ctx, tx, consumer, consumer, id)
 	}
-	made := invoice{Number: id, ID: id}
+	s.world.ledger.noteRun(consumer, id)
+	made, run := invoice{Number: id, ID: id}, s.world.ledger.beginRun()
+	named := func(m *outbox.Message) { m.Headers[runHeader] = run }
 	var err error
 	if s.world.setup.Has("made-keys") {
 		made.Number, err = oncebox.StableID(ctx, "invoice")
 	}
 	if err == nil {
-		err = oncebox.Publish(ctx, topicInvoices, made)
+		err = oncebox.Publish(ctx, topicInvoices, made, named, func(m *outbox.Message) { m.Key = s.world.ledger.intent(id).account() })
 	}
 	if err == nil && s.world.setup.Has("reminders") {
-		err = oncebox.Publish(ctx, topicReminders, note{id}, func(m *outbox.Message) { m.Delay = 10 * time.Minute })
+		err = oncebox.Publish(ctx, topicReminders, note{id}, named, func(m *outbox.Message) { m.Delay = reminderDelay })
+	}
+	if err == nil {
+		err = s.world.site.Book(ctx, tx, lineOf(consumer, id)+beforeRun+run)
 	}
 	if err != nil {
 		return err
 	}
-	return s.run(ctx, tx, consumer, consumer, id)
+	return s.world.ledger.failureOf(consumer, id)
 }
 
 func (s service[Tx]) recovery() consumer.Recovery {

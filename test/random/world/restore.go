@@ -2,12 +2,14 @@ package world
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/test/random/world/site"
 )
 
 // backup is what the story knows of a database's last copy.
@@ -15,6 +17,13 @@ type backup struct {
 	at      time.Time
 	program program
 	work    handwork
+	unread  map[reader][]site.Message
+}
+
+// restored is a restore: when it was, when its backup was, and the books that it has replaced.
+type restored struct {
+	at, backup time.Time
+	lost       []string
 }
 
 // backup replaces the one that each database has from its first start.
@@ -22,15 +31,17 @@ func (w *world) backup(s step) { w.backUp(w.homes[s.Name]) }
 
 func (w *world) backUp(db *database) {
 	if !db.away && db.restoredFrom.IsZero() {
+		unread := w.unread()
+		maps.DeleteFunc(unread, func(r reader, _ []site.Message) bool { return w.homes[r.service] != db })
 		w.site.Backup(db.number)
-		db.backup = &backup{time.Now(), w.program, w.ledger.work[db.number].clone()}
+		db.backup = &backup{time.Now(), w.program, w.ledger.work[db.number].clone(), unread}
 	}
 }
 
 // replay has a consumer read all that its topic holds once more. The manual forbids that across a change of keys; see [stableKey].
 func (w *world) replay(s step) {
 	r, ok := w.reader(s.Name)
-	if !ok || !w.isUp(w.homes[r.service]) || w.program.rekeyed {
+	if !ok || !w.isUp(w.homes[r.service]) || w.omitted.lets(stableKey, w.program.rekeyed) {
 		return
 	}
 	w.halt(w.homes[r.service])
@@ -44,10 +55,10 @@ func (w *world) replay(s step) {
 func (w *world) restore(s step) {
 	db := w.homes[s.Name]
 	from := db.backup
-	if from == nil || time.Since(from.at) > 5*day+time.Hour || !w.isUp(db) {
+	if from == nil || !w.isUp(db) || w.omitted.lets(restoreByProcedure, time.Since(from.at) > 5*day+time.Hour) {
 		return
 	}
-	if db == w.homes["shop"] && w.program.rekeyed && !from.program.rekeyed && w.setup.HasAny("message-ids", "made-keys") { // see backupAfterRekey
+	if db == w.homes["shop"] && w.program.rekeyed && !from.program.rekeyed && w.omitted.lets(backupAfterRekey, w.setup.HasAny("message-ids", "made-keys")) {
 		return
 	}
 	w.stop(s)
@@ -55,10 +66,13 @@ func (w *world) restore(s step) {
 	if s.Has("late") {
 		w.skip(25 * time.Hour)
 	}
+	db.restores = append(db.restores, restored{time.Now(), from.at, w.site.Books(db.number)})
 	w.site.Restore(db.number)
 	w.ledger.work[db.number] = from.work.clone()
-	db.restoredFrom = from.at
+	db.restoredFrom, db.heldUntil = from.at, time.Now().Add(time.Minute+rest)
+	w.paidLines = w.books(w.homes["payments"])
 	w.noteDoubt(db)
+	w.noteDeletions(from.unread, false)
 	var begin repair.BeginRestore
 	if s.Has("oldest") { // the store in memory gives no sign of its restore
 		begin.Backup = from.at

@@ -29,7 +29,10 @@ type verb struct {
 	how []string
 }
 
-const services = "shop payments depot"
+const (
+	services = "shop payments depot"
+	refusals = "12 stumbling bounced oversized"
+)
 
 // opening describes the site and the program. It is the first step, if a story has one.
 //
@@ -58,20 +61,22 @@ var opening = verb{"open", 0, func(*world, step) {}, "mall", []string{
 //	declined    the bank refuses the charge
 //	unbooked    the charge succeeds, and its booking fails
 //	no-stock    the depot refuses
+//	bounced     the broker refuses its events, commands and answers
+//	oversized   it refuses them permanently
 //
 // A split payment or refund has two calls: a fee comes first. A flaky message fails twice, and once between two calls. A late price is older
-// than all before it. After a quick step, the next one follows at once.
+// than all before it. The broker refuses each event of a stumbling message twice. After a quick step, the next one follows at once.
 var verbs = []verb{
 	// producers.go
-	{"send", 24, (*world).send, "next o", []string{"40 other-account", "45 broken broken failing flaky flaky unreadable credit declined unbooked", "25 split", "30 quick"}},
+	{"send", 24, (*world).send, "next o", []string{"40 other-account", "45 broken broken failing flaky flaky unreadable credit declined unbooked", "25 split", refusals, "30 quick"}},
 	{"resend", 6, (*world).resend, "earlier o", []string{"20 unreadable", "30 quick"}},
 	{"reuse", 2, (*world).reuse, "earlier o", nil},
 	{"price", 4, (*world).price, "next v", []string{"35 late", "40 broken flaky", "20 twice", "30 quick"}},
-	{"checkout", 10, (*world).checkout, "next c", []string{"55 transfer transfer layaway direct", "35 no-stock declined declined failing flaky", "30 split", "30 quick"}},
+	{"checkout", 10, (*world).checkout, "next c", []string{"55 transfer transfer layaway direct", "35 no-stock declined declined failing flaky", "30 split", refusals, "30 quick"}},
 	{"pay", 6, (*world).pay, "earlier c", []string{"25 twice"}},
-	{"request", 3, (*world).call, "next r", []string{"20 flaky"}},
+	{"request", 3, (*world).call, "next r", []string{"20 flaky", refusals}},
 	{"buy", 3, (*world).buy, "next b", []string{"30 split", "20 eager"}},
-	{"hook", 2, (*world).call, "next h", nil},
+	{"hook", 2, (*world).call, "next h", []string{refusals}},
 	{"retry", 3, (*world).retry, "earlier r b h", nil},
 	// deploy.go
 	{"deploy", 8, (*world).deploy, "shop " + services, []string{"60 hold hold no-defer", "35 lanes", "45 batch batch handle-all", "30 roll"}},
@@ -81,8 +86,9 @@ var verbs = []verb{
 	{"retire", 2, (*world).retire, "billing", nil},
 	{"rekey", 2, (*world).rekey, "billing", []string{"40 careless"}},
 	{"fix", 4, (*world).fix, "all", nil},
-	// process.go and world.go
-	{"kill", 7, (*world).kill, services, []string{"90 1 2 3 4 5 6 7 8 9 10 12 14", "50 before"}},
+	// process.go, world.go and refusals.go
+	{"fill", 2, (*world).fill, "invoices invoices reminders notes", nil},
+	{"kill", 7, (*world).kill, services, []string{"90 1 2 3 4 5 6 7 8 9 10 12 14 publishing publishing", "50 before"}},
 	{"lose", 3, (*world).lose, services, []string{"90 1 2 3 4 5 6 7 8 9 10 12 14"}},
 	{"upset", 4, (*world).upset, "bank", []string{"60 unsent throttled transient gateway breaks pays-and-breaks", "30 second"}},
 	{"stop", 2, (*world).stop, services, nil},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
@@ -41,6 +42,10 @@ type world struct {
 	// resumed has the payments that the operator has let go on after their fee.
 	resumed map[string]bool
 	faults  []fault // that show before the end
+	// paidLines are the books of the payments' database when time last stopped passing.
+	paidLines []string
+	// omitted has the exemptions for which steps were left out, and excused those that the last judgement has needed.
+	omitted, excused usage
 }
 
 // database is one of the site, with the processes that use it.
@@ -51,21 +56,36 @@ type database struct {
 	backup        *backup
 	// restoredFrom is the time of the backup, until the restore's procedure is done.
 	restoredFrom time.Time
+	// heldUntil ends the first minute of the last restore, whose payments are held too.
+	heldUntil time.Time
+	restores  []restored
 }
 
-// play plays a story, mends all that it has broken, and returns its faults. Call it in a bubble of package testing/synctest.
-func play(open site.Open, s story, log io.Writer) []fault {
-	w := newWorld(open, s, log)
+// play plays a story, mends all that it has broken, and returns its faults. It adds to used. Call it in a bubble of package testing/synctest.
+func play(open site.Open, s story, log io.Writer, used usage) []fault {
+	w := newWorld(open, s, log, used)
+	defer func() { maps.Copy(used, w.excused) }()
 	defer w.close()
+	if w.playSteps(); len(w.faults) > 0 {
+		return w.faults
+	}
+	return w.finish()
+}
+
+// playSteps stops at the first fault that shows.
+func (w *world) playSteps() {
 	w.supervise()
+	if w.omitted.lets(newJob, len(w.jobs()) > 0) {
+		w.pass(time.Millisecond)
+	}
 	for _, db := range w.databases {
-		if mentions(s, "restore") {
+		if mentions(w.story, "restore") {
 			w.backUp(db)
 		}
 	}
-	for _, one := range s {
+	for _, one := range w.story {
 		if len(w.faults) > 0 {
-			return w.faults
+			return
 		}
 		w.tell("> %v", one)
 		verbsByName[one.Verb].do(w, one)
@@ -73,11 +93,10 @@ func play(open site.Open, s story, log io.Writer) []fault {
 			w.pass(moment)
 		}
 	}
-	return w.finish()
 }
 
-func newWorld(open site.Open, s story, log io.Writer) *world {
-	w := &world{story: s, began: time.Now(), log: log, ledger: newLedger(), resumed: make(map[string]bool), deaths: make(chan struct{}, 1)}
+func newWorld(open site.Open, s story, log io.Writer, used usage) *world {
+	w := &world{story: s, began: time.Now(), log: log, omitted: used, ledger: newLedger(), resumed: make(map[string]bool), deaths: make(chan struct{}, 1)}
 	if len(s) > 0 && s[0].Verb == opening.name {
 		w.setup = s[0].Words
 	}
@@ -102,7 +121,7 @@ func (w *world) close() {
 
 // keeps returns how long the broker keeps a message, or zero for ever.
 func (w *world) keeps() time.Duration {
-	if w.setup.HasAny("forever", "loops", "fed") {
+	if w.setup.Has("forever") || w.omitted.lets(loopSeesNoLoss, w.setup.HasAny("loops", "fed")) {
 		return 0
 	}
 	return brokerKeeps
@@ -125,16 +144,18 @@ func (w *world) logger() *slog.Logger {
 
 // pass lets time pass while the processes run. One that dies is started again.
 func (w *world) pass(length time.Duration) {
-	if length >= time.Minute {
-		w.noteWait(!w.isAllUp())
-	}
-	end := time.After(length)
-	for {
+	began, end := time.Now(), time.After(length)
+	for look := time.Tick(time.Minute); ; {
 		select {
 		case <-w.deaths:
 			w.supervise()
+		case <-look:
+			w.noteBreaks()
+			w.noteWait(time.Minute, false)
 		case <-end:
 			w.repeatCalls()
+			w.noteBreaks()
+			w.noteUptime(began)
 			return
 		}
 	}
@@ -162,14 +183,10 @@ func (w *world) sleep(s step) {
 
 func (w *world) skip(length time.Duration) {
 	w.halt(w.databases...)
-	w.noteWait(true)
-	behind := slices.DeleteFunc(w.readers(w.program), func(r reader) bool { return w.site.IsRead(r.name, r.topic) })
+	w.noteWait(length, true)
+	unread := w.unread()
 	w.site.Sleep(length)
-	for _, r := range behind {
-		if w.keeps() > 0 {
-			w.ledger.noteDeletion(r.name, time.Now().Add(-w.keeps()), length > w.keeps() && !w.brokerAway)
-		}
-	}
+	w.noteDeletions(unread, true)
 	w.supervise()
 	w.program.keysMayChange = w.program.keysMayChange && w.homes["shop"].running() == nil
 }
@@ -180,35 +197,12 @@ func (w *world) isAllUp() bool {
 	return !w.bank.isAway() && !slices.ContainsFunc(w.databases, func(db *database) bool { return !w.isUp(db) })
 }
 
-// noteWait is called when minutes pass. An outage is a cause to turn back for a purchase whose commands are not all answered.
-// So is a pause that has said so. Any other is none, and what has reached the broker in time counts.
-func (w *world) noteWait(isOutage bool) {
-	answered := make(map[string]int)
-	for _, one := range w.site.Stored(topicAnswers) {
-		answered[idIn(one.Payload)]++
-	}
-	for _, one := range w.ledger.intents {
-		switch {
-		case one.Verb != "checkout" || w.isBooked("confirm", one) || w.isBooked("reject", one):
-		case (isOutage || w.ledger.hasWarnedPause()) && answered[one.Name] < one.commands():
-			w.ledger.excuse(one.Name)
-		case w.ledger.hasPause():
-			one.hindrance = "a pause"
-		case isOutage:
-			one.hindrance = "an outage of its own service"
-		}
-	}
-}
-
 func (w *world) takeAway(s step) { w.setAway(s.Name, true) }
 
 func (w *world) setAway(server string, away bool) {
 	switch server {
 	case "bank":
 		w.bank.setAway(away)
-		if away {
-			w.noteDoubt(w.homes["payments"])
-		}
 	case "broker":
 		w.brokerAway = away
 		w.site.BrokerAway(away)
@@ -243,56 +237,11 @@ func (w *world) upset(s step) {
 		fault = cmp.Or(bankFaults[word], fault)
 	}
 	w.bank.plan(fault)
-	w.noteDoubt(w.homes["payments"])
-	if s.HasAny("breaks", "pays-and-breaks") { // a provider may give each retry that answer
-		w.ledger.doubts = true
-	}
 }
 
 // lose loses the answer of a database's nth call from now.
 func (w *world) lose(s step) {
-	db := w.homes[s.Name]
-	if p := db.running(); p != nil {
+	if p := w.homes[s.Name].running(); p != nil {
 		p.link.LoseAnswer(max(numberIn(s), 1))
-		w.noteDoubt(db)
 	}
-}
-
-// noteDoubt is called when a payment's outcome may become unknown. Its saga then waits for the operator, if the recovery path is
-// manual, if the provider may not know the call again, or if the reconciler finds only a fee.
-func (w *world) noteDoubt(db *database) {
-	needsOperator := w.setup.HasAny("manual", "abandon", "checkout-com", "gocardless") || w.setup.Has("reconciler") && mentions(w.story, "split")
-	if needsOperator && db == w.homes["payments"] {
-		w.ledger.doubts = true
-	}
-}
-
-// finishRounds is how often the operator comes back at the end. Each round lets every timeout and every pause before a retry pass once.
-const finishRounds = 32
-
-// finish ends all outages and fixes all causes. Then the operator must get the books right, and `oncebox stuck` empty.
-func (w *world) finish() (found []fault) {
-	w.tell("> the end")
-	w.bringBack(step{})
-	w.fix(step{})
-	for round := 0; round < finishRounds && len(w.faults) == 0; round++ {
-		w.pass(rest)
-		w.attend(step{})
-		w.resume(step{}) // a pause that a restore has lost is not listed
-		w.retire(step{})
-		w.pass(rest)
-		found = w.judge()
-		if round > 0 && !slices.ContainsFunc(found, fault.mayPass) { // the first round may leave copies that are not due yet
-			break
-		}
-		if round >= finishRounds/4 && knownIn(w.story, found) >= 0 { // most would take all rounds
-			break
-		}
-		w.skip(35 * time.Minute)
-	}
-	for _, db := range w.databases {
-		w.tell("books of database %d: %q", db.number, w.books(db))
-	}
-	w.tell("bank: %v", w.bank.statement())
-	return append(w.faults, found...)
 }

@@ -10,7 +10,6 @@ import (
 	"os"
 	"runtime"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -31,13 +30,12 @@ var (
 	histories = flag.Int("histories", 0, "how many stories to draw (default 300, or 200 with -test.short)")
 	seed      = flag.Uint64("seed", 0, "the seed of the first story (default: from "+extent.SeedVariable+")")
 	replay    = flag.String("replay", "", "play this story, and print what happens")
-	onServers = flag.Bool("real", false, "play each story on real Postgres and NATS too, and expect the same verdict")
+	onServers = flag.Bool("real", false, "play each story on real Postgres and NATS too")
 	shrinks   = flag.Int("shrink", 2, "how many stories to shrink for each kind of fault")
 	firstOnly = flag.Bool("first", false, "stop at the first history that fails")
-	noKnown   = flag.Bool("all", false, "report the known failures too")
 )
 
-// summary is the last line of the output.
+// summary is the end of the output.
 var summary string
 
 func TestMain(m *testing.M) {
@@ -48,14 +46,14 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-func playInBubble(t *testing.T, open site.Open, s story, log io.Writer) (faults []fault) {
+func playInBubble(t *testing.T, open site.Open, s story, log io.Writer, used usage) (faults []fault) {
 	ended := false
 	defer func() {
 		if !ended {
 			fmt.Println("the rig has failed in:", s)
 		}
 	}()
-	synctest.Test(t, func(*testing.T) { faults = play(open, s, log) })
+	synctest.Test(t, func(*testing.T) { faults = play(open, s, log, used) })
 	ended = true
 	return faults
 }
@@ -67,7 +65,7 @@ func startServers(t *testing.T) site.Open {
 	return open
 }
 
-// failure is a history with a fault that is not known.
+// failure is a history with a fault.
 type failure struct {
 	number int // from 1
 	story  story
@@ -77,21 +75,20 @@ type failure struct {
 // tally counts histories. It is safe for concurrent use.
 type tally struct {
 	mu       sync.Mutex
-	known    map[int][]int // the numbers of the histories with each known failure
+	used     map[*exemption]int
 	failures []failure
 }
 
 // add reports whether the history is a failure.
-func (c *tally) add(number int, s story, faults []fault) bool {
+func (c *tally) add(number int, s story, faults []fault, used usage) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if known := knownIn(s, faults); known >= 0 && !*noKnown {
-		c.known[known] = append(c.known[known], number)
-		return false
+	for one := range used {
+		c.used[one]++
 	}
 	if len(faults) > 0 {
 		c.failures = append(c.failures, failure{number, s, faults[0]})
-		fmt.Printf("history %d: %v\n", number, faults[0])
+		fmt.Printf("history %d: %v\n\t%v\n", number, faults[0], s)
 	}
 	return len(faults) > 0
 }
@@ -101,11 +98,17 @@ func (c *tally) line(histories int) string {
 	for _, one := range c.failures {
 		counts[one.fault.verdict]++
 	}
-	line := fmt.Sprint("WORLD histories=", histories)
+	line := "histories that have needed an exemption:"
+	for _, one := range exemptions {
+		if c.used[one] > 0 {
+			line += fmt.Sprintf(" %s=%d", one.name, c.used[one])
+		}
+	}
+	line += fmt.Sprint("\nWORLD histories=", histories)
 	for _, one := range verdicts {
 		line += fmt.Sprintf(" %s=%d", one, counts[one])
 	}
-	return fmt.Sprint(line, " known=", len(knownFailures))
+	return line
 }
 
 func TestWorld_WhoeverDoesWhatWeSayLosesNothing(t *testing.T) {
@@ -117,15 +120,15 @@ func TestWorld_WhoeverDoesWhatWeSayLosesNothing(t *testing.T) {
 	if first == 0 {
 		first = extent.Seed(t)
 	}
-	counted, began := &tally{known: make(map[int][]int)}, time.Now()
+	counted, began := &tally{used: make(map[*exemption]int)}, time.Now()
 	var drawn, played atomic.Int64
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
 			t.Run("worker", func(t *testing.T) {
 				for number := int(drawn.Add(1)); number <= count; number = int(drawn.Add(1)) {
-					s := draw(first + uint64(number) - 1)
-					if counted.add(number, s, playInBubble(t, memory.Open, s, nil)) && *firstOnly {
+					s, used := draw(first+uint64(number)-1), usage{}
+					if counted.add(number, s, playInBubble(t, memory.Open, s, nil, used), used) && *firstOnly {
 						drawn.Store(int64(count))
 					}
 					played.Add(1)
@@ -136,12 +139,9 @@ func TestWorld_WhoeverDoesWhatWeSayLosesNothing(t *testing.T) {
 	workers.Wait()
 	count = int(played.Load())
 	fmt.Printf("%d histories from seed %d took %v, with GOMAXPROCS=%d\n", count, first, time.Since(began).Round(time.Second), runtime.GOMAXPROCS(0))
-	for _, i := range slices.Sorted(maps.Keys(counted.known)) {
-		fmt.Printf("known, %d times, first in history %d: %s\n", len(counted.known[i]), slices.Min(counted.known[i]), knownFailures[i].what)
-	}
 	report(t, counted.failures)
 	if *onServers {
-		compareOnServers(t, first, count)
+		repeatOnServers(t, first, count)
 	}
 	summary = counted.line(count)
 }
@@ -170,8 +170,8 @@ func report(t *testing.T, failures []failure) {
 
 func shrink(t *testing.T, one failure) failure {
 	one.story = script.Shrink(one.story, func(s story) bool {
-		faults := playInBubble(t, memory.Open, s, nil)
-		same := len(faults) > 0 && faults[0].text == one.fault.text && (*noKnown || knownIn(s, faults) < 0)
+		faults := playInBubble(t, memory.Open, s, nil, usage{})
+		same := len(faults) > 0 && faults[0].text == one.fault.text
 		if same {
 			one.fault = faults[0]
 		}
@@ -187,72 +187,30 @@ func replayStory(t *testing.T) {
 	if *onServers {
 		open = startServers(t)
 	}
-	faults := playInBubble(t, open, s, os.Stdout)
+	used := usage{}
+	faults := playInBubble(t, open, s, os.Stdout, used)
 	for _, one := range faults {
 		fmt.Println(one)
 	}
-	counted := &tally{known: make(map[int][]int)}
-	counted.add(1, s, faults)
-	for i := range counted.known {
-		fmt.Println("this is not counted, since it is known:", knownFailures[i].what)
-	}
-	if len(counted.failures) > 0 {
+	counted := &tally{used: make(map[*exemption]int)}
+	if counted.add(1, s, faults, used) {
 		t.Fail()
 	}
 	summary = counted.line(1)
 }
 
-func verdictOf(faults []fault) verdict {
-	if len(faults) == 0 {
-		return "clean"
-	}
-	return faults[0].verdict
-}
-
-// compareOnServers keeps the memory store honest.
-func compareOnServers(t *testing.T, first uint64, count int) {
-	open, differed := startServers(t), 0
+// repeatOnServers keeps the memory store honest.
+func repeatOnServers(t *testing.T, first uint64, count int) {
+	open, failed := startServers(t), 0
 	for i := range uint64(count) {
 		s := draw(first + i)
-		simulated, onReal := playInBubble(t, memory.Open, s, nil), playInBubble(t, open, s, nil)
-		for try := 0; try < 20 && verdictOf(simulated) != verdictOf(onReal); try++ { // the servers may have had another schedule
-			simulated = playInBubble(t, memory.Open, s, nil)
-		}
-		if verdictOf(simulated) != verdictOf(onReal) {
-			differed++
-			fmt.Printf("-replay '%v'\n\tin memory: %v\n\ton servers: %v\n", s, simulated, onReal)
+		if faults := playInBubble(t, open, s, nil, usage{}); len(faults) > 0 {
+			failed++
+			fmt.Printf("-real -replay '%v'\n\t%v\n", s, faults)
+			t.Fail()
 		}
 	}
-	fmt.Printf("%d of %d histories have another verdict on real servers\n", differed, count)
-	if differed > 0 {
-		t.Fail()
-	}
-}
-
-func TestKnownFailures_StillFail(t *testing.T) {
-	for _, known := range knownFailures {
-		s, err := parse(known.story)
-		require.NoError(t, err)
-		var faults []fault
-		shows := false
-		for try := 0; try < 50 && !shows; try++ { // some need a certain schedule
-			faults = playInBubble(t, memory.Open, s, nil)
-			shows = slices.ContainsFunc(faults, func(found fault) bool { return known.explains(s, found) })
-		}
-		assert.True(t, shows, "if this is mended, remove it from known.go: %s; its faults are %v", known.what, faults)
-	}
-}
-
-func TestKnownFailure_ExplainsOnlyItsFaultsInStoriesWithItsWords(t *testing.T) {
-	known := knownFailure{texts: []string{"a line of billing"}, needs: "send backup|rekey"}
-	explains := func(text, found string) bool {
-		s, err := parse(text)
-		require.NoError(t, err)
-		return known.explains(s, fault{text: found})
-	}
-	require.True(t, explains("send o1; rekey billing", "a line of billing is booked twice"))
-	require.False(t, explains("send o1; rekey billing", "a line of mailer is booked twice"))
-	require.False(t, explains("send o1", "a line of billing is booked twice"))
+	fmt.Printf("%d of %d histories fail on real servers\n", failed, count)
 }
 
 func TestMendedStories_PassInMemoryAndOnRealServers(t *testing.T) {
@@ -264,16 +222,8 @@ func TestMendedStories_PassInMemoryAndOnRealServers(t *testing.T) {
 		s, err := parse(text)
 		require.NoError(t, err)
 		for name, open := range sites {
-			assert.Empty(t, playInBubble(t, open, s, nil), "%s: %s", name, text)
+			assert.Empty(t, playInBubble(t, open, s, nil, usage{}), "%s: %s", name, text)
 		}
-	}
-}
-
-func TestExemptions_AreInTheGuarantees(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/guarantees.md")
-	require.NoError(t, err)
-	for _, sentence := range exemptions {
-		require.True(t, strings.Contains(string(page), sentence), sentence)
 	}
 }
 

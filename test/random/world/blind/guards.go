@@ -39,8 +39,35 @@ var guards = []guard{
 	{"endpoint", "a request runs again in place of its record", []cut{
 		{engine + "endpoint.go", "return x.verdict == dedup.Retry ||", "return true, nil"},
 	}},
+	{"retrier", "the retrier of deferred messages hangs after its first delivery", []cut{
+		{engine + "retrier/retrier.go", "r.busy.Add(-1)", "<-ctx.Done()"},
+	}},
+	{"fingerprint", "a message with a reused key is acked as a duplicate", []cut{
+		{engine + "verdict.go", "theirs, typed := splitFingerprint(held.Fingerprint)", "return dedup.Decide(held, dedup.Fingerprint{}, now)"},
+	}},
+	{"attempts", "a message becomes a dead letter at its first failure", []cut{
+		{engine + "failure.go", "c.sharing.failed.Store(0)\n\tletter := c.letterOfRun(d)", "event.Class = dedup.ClassPermanent"},
+	}},
+	{"catch-up", "a job that is to catch up on all its runs has only the latest", []cut{
+		{"jobs/config.go", "c.CatchUp = cmp.Or(c.CatchUp, Latest)", "c.CatchUp = Latest"},
+	}},
+
+	// The outbox.
 	{"relay", "what the broker has refused counts as published", []cut{
 		{"outbox/trace.go", "if w.session.config.Tracer == nil || len(results)", "clear(results)"},
+	}},
+	{"parked-key", "an event passes a parked one of its key", []cut{
+		{"outbox/parked.go", "if len(w.parked.keys) == 0 && !w.session.topics.some.Load()", "clear(w.parked.keys)"},
+	}},
+	{"parked-retry", "a parked event counts as published although its retry has failed", []cut{
+		{"outbox/parked.go", "o := store.Outcome{Number: one.Number, Attempts:",
+			"outcomes = append(outcomes, store.Outcome{Number: one.Number, Published: true}); continue"},
+	}},
+	{"takeover", "a relay publishes again what its predecessor had not saved", []cut{
+		{"outbox/worker.go", "return Page{\n", "return Page{Origin: w.origin, Bucket: w.bucket, Epoch: w.epoch, Messages: messages, Round: w.round}"},
+	}},
+	{"delay", "a delayed event is published at once", []cut{
+		{"publish.go", "encoded.Headers = restore.Date(", "encoded.Delay = 0"},
 	}},
 
 	// Dead letters.

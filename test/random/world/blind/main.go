@@ -80,11 +80,9 @@ func play(ctx context.Context, world, without string, seed uint64, histories int
 	if err == nil {
 		return 0, "", nil
 	}
-	for _, line := range faultLine.FindAllStringSubmatch(string(out), -1) {
-		if line[1] != "known" {
-			number, err = strconv.ParseUint(line[2], 10, 64)
-			return number, line[1] + ": " + line[3], err
-		}
+	if line := faultLine.FindStringSubmatch(string(out)); line != nil {
+		number, err = strconv.ParseUint(line[2], 10, 64)
+		return number, line[1] + ": " + line[3], err
 	}
 	return 0, "", fmt.Errorf("without %q: %w\n%s", without, err, out)
 }

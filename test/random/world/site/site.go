@@ -33,8 +33,8 @@ type Site interface {
 	Send(topic string, message Message)
 	// Stored returns all that a topic has ever stored, deleted messages too, in their order.
 	Stored(topic string) []Message
-	// IsRead reports whether a group is known to have acked all that its topic holds.
-	IsRead(group, topic string) bool
+	// Unread returns what a topic holds, from the oldest message that a group has not acked. An unknown group has acked none.
+	Unread(group, topic string) []Message
 	// Rewind makes a group that nobody reads go on at a time. The zero time deletes the group. An unknown group stays unknown.
 	Rewind(group, topic string, to time.Time)
 	// PrepareLanes does what the broker's page asks for before a group is read with Concurrency or HoldKey.
@@ -70,6 +70,8 @@ type Link interface {
 	Killed() <-chan struct{}
 	// LoseAnswer lets the nth call of the store from now have its effect, and then fail as a broken connection does.
 	LoseAnswer(n int)
+	// LostAnswers counts the calls that have failed in this way.
+	LostAnswers() int
 
 	// Close releases the link, once the service's Run has returned.
 	Close()

@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"sync"
+	"sync/atomic"
 
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/memlog"
@@ -25,6 +26,7 @@ type client struct {
 	store  *memory.Store // not embedded, so that no method can bypass the client
 	log    *memlog.Client
 	killed chan struct{}
+	lost   atomic.Int64 // answers
 
 	mu             sync.Mutex // never held during a call
 	away           bool
@@ -50,6 +52,9 @@ func (c *client) send(lost error, run func() error) error {
 	var err error
 	if !kills || !before {
 		err = run()
+	}
+	if loses {
+		c.lost.Add(1)
 	}
 	if kills {
 		c.kill()

@@ -117,9 +117,9 @@ func (s *simulation) Stored(topic string) (all []site.Message) {
 	return all
 }
 
-func (s *simulation) IsRead(group, topic string) bool {
-	found, err := s.log.Client().Standing(context.Background(), group, topic, horizon.Mark{})
-	return err == nil && found.Unread != nil && *found.Unread == 0
+func (s *simulation) Unread(group, topic string) []site.Message {
+	floor := s.log.Floor(group, topic)
+	return s.Stored(topic)[floor:]
 }
 
 func (s *simulation) Rewind(group, topic string, to time.Time) { s.log.Rewind(group, topic, to) }
@@ -172,6 +172,8 @@ func (l *link) LoseAnswer(n int) {
 	defer l.client.mu.Unlock()
 	l.client.loseAt = l.client.calls + n
 }
+
+func (l *link) LostAnswers() int { return int(l.client.lost.Load()) }
 
 // Close also cuts off the handlers that Run has not waited for, as the end of a process does.
 func (l *link) Close() {

@@ -26,6 +26,7 @@ type link struct {
 	site   *servers
 	pool   *pgxpool.Pool
 	killed chan struct{}
+	lost   atomic.Int64 // answers
 
 	mu    sync.Mutex                // guards the rest
 	conns map[net.Conn]*atomic.Bool // with whether the server is away
@@ -117,6 +118,9 @@ func (l *link) call(run func()) bool {
 	if !kills || !before {
 		run()
 	}
+	if loses {
+		l.lost.Add(1)
+	}
 	if kills {
 		l.Kill()
 	}
@@ -147,6 +151,8 @@ func (l *link) LoseAnswer(n int) {
 	defer l.mu.Unlock()
 	l.loseAt = l.calls + n
 }
+
+func (l *link) LostAnswers() int { return int(l.lost.Load()) }
 
 func (l *link) Close() { l.pool.Close() }
 

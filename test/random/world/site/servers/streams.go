@@ -127,9 +127,17 @@ func messageOf(encoded nats.Header, payload []byte, at time.Time) site.Message {
 	return message
 }
 
-func (s *streams) IsRead(group, topic string) bool {
-	durable, err := s.stream(topic).Consumer(context.Background(), group)
-	return err == nil && durable.CachedInfo().NumPending == 0 && durable.CachedInfo().NumAckPending == 0
+func (s *streams) Unread(group, topic string) []site.Message {
+	stream := s.stream(topic)
+	floor := max(stream.CachedInfo().State.FirstSeq, 1) - 1
+	if durable, err := stream.Consumer(context.Background(), group); err == nil {
+		info := durable.CachedInfo()
+		if info.NumPending == 0 && info.NumAckPending == 0 {
+			return nil
+		}
+		floor = max(floor, info.AckFloor.Stream)
+	}
+	return s.Stored(topic)[floor:]
 }
 
 func (s *streams) Rewind(group, topic string, to time.Time) {

@@ -1,26 +1,9 @@
 package world
 
-import (
-	"slices"
-	"strings"
-)
-
-// knownFailure is a kind of fault that is not mended yet. Who mends it removes it from the list, since a test plays its story.
-type knownFailure struct {
-	// what says what goes wrong.
-	what string
-	// texts are the beginnings of the texts of its faults.
-	texts []string
-	// needs are the words that a story must have. Alternatives are separated by "|".
-	needs string
-	// story shows it.
-	story string
-}
-
-var knownFailures = []knownFailure{}
-
 // mendedStories have each shown a fault once. A test plays them in memory and on real servers.
 var mendedStories = []string{
+	"deploy depot no-defer; rebuild billing; add mailer; restore payments answers-last; checkout c1; send o6 unreadable split",
+	"open mall depot-apart fed; pause stock; checkout c1; wait 20m; wait 20m; resume all",
 	"open mall paying reconciler; send o6 declined split; restore payments",
 	"open mall reconciler; upset bank breaks second; buy b3 split eager",
 	"open mall paying reconciler loops; send o1 flaky; restore payments",
@@ -80,20 +63,4 @@ var mendedStories = []string{
 	"away depot; checkout c1 layaway no-stock; pay c1; wait 20m; send o2; back all; pay c1; sleep 960h",
 	"sleep 40m; rebuild billing; backup depot; rekey billing; restore payments",
 	"send o1; backup shop; rekey billing; restore shop oldest",
-}
-
-func (k knownFailure) explains(s story, found fault) bool {
-	for need := range strings.FieldsSeq(k.needs) {
-		if !slices.ContainsFunc(strings.Split(need, "|"), func(word string) bool { return mentions(s, word) }) {
-			return false
-		}
-	}
-	return slices.ContainsFunc(k.texts, func(text string) bool { return strings.HasPrefix(found.text, text) })
-}
-
-// knownIn returns the index of the first known failure that explains one of a story's faults, or -1.
-func knownIn(s story, faults []fault) int {
-	return slices.IndexFunc(knownFailures, func(k knownFailure) bool {
-		return slices.ContainsFunc(faults, func(found fault) bool { return k.explains(s, found) })
-	})
 }
