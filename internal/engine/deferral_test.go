@@ -60,9 +60,7 @@ func TestDeferral_KeepsMessagesApartThatDifferOnlyInTheirFingerprint(t *testing.
 		for _, content := range []string{"", "", "other"} {
 			require.NoError(b.t, b.try(message{id: "b", lane: "k", content: content}))
 		}
-		all, err := b.store.Deferrals(b.t.Context())
-		require.NoError(b.t, err)
-		require.EqualValues(b.t, 3, all[0].Messages)
+		require.EqualValues(b.t, 3, b.countDeferred())
 	}, defers)
 }
 
@@ -145,4 +143,40 @@ func TestDeferral_OfAnotherConsumerIsNotUsedButDatesItsRetry(t *testing.T) {
 		require.NoError(b.t, outcome.Err())
 		require.Equal(b.t, expired, b.fateOf(b.message("b")))
 	}, defers)
+}
+
+func TestLetter_ReturnsToTheLaneOfItsKey(t *testing.T) {
+	onEach(t, single|leased, func(b *bed) {
+		b.describe = func(in *engine.Input) { // as with lanes, which know the key only of a message from the broker
+			if in.Message.OrderingKey = nil; in.Message.Arrival.Due == nil {
+				in.Message.Arrival.Key = "k"
+			}
+		}
+		b.send(message{id: "a", lane: "k", place: 9, fails: 1, err: errDeclined})
+		waiting(message{id: "b"})(b)
+		b.mend("a")
+		b.redrive()
+		b.send()
+		b.judge()
+	}, defers)
+}
+
+func TestKeepOrder_QueuesACopyBesideTheMessageThatTheFirstConsumerHasDeferred(t *testing.T) {
+	simulated(t, single, func(b *bed) {
+		waiting(message{id: "a"})(b)
+		require.NoError(b.t, b.holdClaim("a").Commit(b.t.Context()))
+		b.publish(b.message("a"))
+		p := b.process()
+		in := p.input(b.queue[0], nil)
+		p.pass(in)
+		outcome, _ := engine.NewTransactional(p.faulty, b.config.Config).KeepOrder(p.life, in.Message.Arrival, func() bool { return true })
+		require.True(b.t, outcome.Acks())
+		require.EqualValues(b.t, 2, b.countDeferred())
+	}, defers)
+}
+
+func (b *bed) countDeferred() int64 {
+	all, err := b.store.Deferrals(b.t.Context())
+	require.NoError(b.t, err)
+	return all[0].Messages
 }

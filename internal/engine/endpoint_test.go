@@ -134,3 +134,27 @@ func TestEndpoint_ParksWhatARetryCouldRepeat(t *testing.T) {
 		})
 	})
 }
+
+func TestEndpoint_WaitsForTheRequestOfAnotherProcess(t *testing.T) {
+	simulated(t, endpoint, func(b *bed) {
+		b.publish(message{id: "a", takes: time.Second})
+		other, first := b.start(), b.queue[0]
+		defer other.cancel()
+		other.others.Go(func() { other.pass(other.callOf(first)) })
+		synctest.Wait()
+		result, err := b.request(message{id: "copy", key: "a"})
+		other.others.Wait()
+		require.NoError(b.t, err)
+		require.Equal(b.t, []any{dedup.Replay, "a"}, []any{result.Verdict, string(result.Answer.Body)})
+		b.judge()
+	})
+}
+
+func TestEndpoint_CommitsTheWritesOfSettleWithItsAnswer(t *testing.T) {
+	simulated(t, endpoint, func(b *bed) {
+		require.NoError(b.t, b.try(message{id: "a", first: func(ctx context.Context, _ *process) error {
+			return engine.Settle(ctx, func(ctx context.Context) error { return b.book(ctx, message{key: "later"}) })
+		}}))
+		require.Equal(b.t, []string{"a", "later"}, b.books())
+	})
+}

@@ -101,6 +101,7 @@ func (s scenario) play(t *testing.T, by way, at call, f fault) (played *bed) {
 		b.send(send...)
 		b.stop()
 		b.judgeEffects()
+		b.judgeRecords()
 		inDoubt := by&leasing != 0 && (f.kills || f.lasts || f.stops && (at.method == "ProviderCalls.Calls" || at.method == "Records.SettleRecord"))
 		b.judgeFates(f.refuses() || inDoubt || s.parks && b.struck)
 		if counted, failures := b.counted.Load(), b.failures.Load(); counted > failures && !f.refuses() {
@@ -115,7 +116,7 @@ func (s scenario) play(t *testing.T, by way, at call, f fault) (played *bed) {
 
 // usedMethods returns all that the engine may ask of a store before an ack.
 func usedMethods() []string {
-	all := []string{"Staleness.NoteStale", "Lifecycle.PeekClaim", "Lifecycle.Contract", "Watched.Overview", "ReportFinder.FindReports"}
+	all := []string{"Staleness.NoteStale", "Lifecycle.PeekClaim", "Contracts.Contracts", "Watched.Overview", "ReportFinder.FindReports"}
 	for _, role := range []reflect.Type{
 		reflect.TypeFor[store.Inbox](), reflect.TypeFor[store.Unit](), reflect.TypeFor[store.Onward](), reflect.TypeFor[store.Batches](),
 		reflect.TypeFor[store.Batch](), reflect.TypeFor[store.Records](), reflect.TypeFor[store.ProviderCalls](), reflect.TypeFor[store.Answering](),

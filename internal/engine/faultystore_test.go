@@ -393,8 +393,8 @@ func (s faultyStore) PeekClaim(ctx context.Context, claim store.Claim) (*store.H
 	return askTwo(s.p, "Lifecycle.PeekClaim", reads, func() (*store.Held, time.Time, error) { return s.Store.PeekClaim(ctx, claim) })
 }
 
-func (s faultyStore) Contract(ctx context.Context, name string) (store.Contract, error) {
-	return ask(s.p, "Lifecycle.Contract", routine, func() (store.Contract, error) { return s.Store.Contract(ctx, name) })
+func (s faultyStore) Contracts(ctx context.Context) ([]store.Contract, error) {
+	return ask(s.p, "Contracts.Contracts", routine, func() ([]store.Contract, error) { return s.Store.Contracts(ctx) })
 }
 
 func (s faultyStore) Overview(ctx context.Context) (store.Overview, error) {

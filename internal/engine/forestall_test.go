@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/restore/age"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -102,4 +103,41 @@ func TestUndo_ThatHasComeDoesNotEndACommandWithACharge(t *testing.T) {
 		b.send()
 		require.Equal(b.t, []string{id}, b.books())
 	}, findsNothing)
+}
+
+func TestUndo_SaysNothingThatItCouldNotReadOrNote(t *testing.T) {
+	id := command.Key().ID
+	for at, given := range map[call]message{
+		{method: "ProviderCalls.Calls", number: 1}:  {fails: 1, err: errDeclined},
+		{method: "Records.Find", number: 1}:         {},
+		{method: "Records.SettleRecord", number: 1}: {doubts: 1},
+	} {
+		simulated(t, leased, func(b *bed) {
+			given.id = id
+			_ = b.try(given)
+			b.failAt(at, refusal)
+			_, err := b.process().leased.Undo(b.t.Context(), keyOf(id))
+			require.ErrorIs(b.t, err, errRefusal, at)
+		})
+	}
+}
+
+func TestForestall_PreventsNothingInObserveMode(t *testing.T) {
+	simulated(t, leased, func(b *bed) {
+		_, err := b.process().leased.Forestall(b.t.Context(), keyOf("a"))
+		require.ErrorIs(b.t, err, engine.ErrObserves)
+		prevented, err := engine.NewTransactional(b.store, b.config.Config).Forestall(b.t.Context(), keyOf("a"))
+		require.Equal(b.t, []any{false, nil}, []any{prevented, err})
+	}, observes)
+}
+
+func TestMayHaveBegun_IsTrueUpToTheSkewAfterARestore(t *testing.T) {
+	simulated(t, single, func(b *bed) {
+		b.restore()
+		b.send(message{id: "a"})
+		for after, expected := range map[time.Duration]bool{age.Skew - instant: true, age.Skew: false} {
+			may, err := b.process().core.MayHaveBegun(b.t.Context(), time.Now().Add(after))
+			require.Equal(b.t, []any{expected, nil}, []any{may, err})
+		}
+	})
 }

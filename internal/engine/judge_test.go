@@ -124,6 +124,14 @@ func (b *bed) judgeFates(mayPark bool) {
 	}
 }
 
+// judgeRecords checks that no acked message has left its record open, unless an operator has its letter.
+func (b *bed) judgeRecords() {
+	open, _ := b.store.ListRecords(b.t.Context(), store.RecordQuery{Which: store.ChooseProcessing}, 1)
+	if len(open) > 0 && !open[0].Record.Released && len(b.letters()) == 0 {
+		b.wrong("a record is left open: %s", open[0].Reason)
+	}
+}
+
 // judge checks a bed that has come to rest after no fault.
 func (b *bed) judge() {
 	b.judgeEffects()

@@ -344,6 +344,7 @@ func TestLeased_RepeatOfAnOvertakenVersionIsParked(t *testing.T) {
 		toRepeat(b, message{version: 1})
 		b.send(message{id: "new", version: 2}, message{id: "a", version: 1, ends: unknown})
 		b.judge()
+		require.Equal(b.t, 1, b.runsOf("a"))
 	}, recoversBy(dedup.Manual))
 }
 
@@ -386,14 +387,6 @@ func TestLeased_WriteThatMeetsAnOutageIsRepeatedWithoutItsHandler(t *testing.T) 
 	})
 }
 
-func TestLeased_WritesThatAStoreCantMakeParkTheIntent(t *testing.T) {
-	simulated(t, leased, func(b *bed) {
-		b.failAt(call{method: "Records.SettleRecord", number: 1}, fault{err: errors.ErrUnsupported})
-		b.send(message{id: "a", ends: unknown})
-		b.judge()
-	})
-}
-
 func TestUnwritten_IsOnlyForARunThatHasCalledNoProvider(t *testing.T) {
 	for calls, unresolved := range map[bool]int{false: 0, true: 1} {
 		simulated(t, leasedCall, func(b *bed) {
@@ -412,4 +405,43 @@ func TestUnwritten_IsOnlyForARunThatHasCalledNoProvider(t *testing.T) {
 			require.Len(b.t, b.unresolved(), unresolved)
 		})
 	}
+}
+
+func TestLeased_FailureWhoseCallsCantBeReadIsNotFinal(t *testing.T) {
+	simulated(t, leased, func(b *bed) {
+		b.failAt(call{method: "ProviderCalls.Calls", number: 1}, refusal)
+		b.send(message{id: "a", fails: 1, err: errDeclined, ends: unknown})
+		b.judge()
+	})
+}
+
+func TestLeased_DeliveryThatLosesATakeoverDoesNotRun(t *testing.T) {
+	simulated(t, leased, func(b *bed) {
+		b.config.BusyHold = 0
+		require.Error(b.t, b.try(message{id: "a", fails: 1}))
+		b.before("Records.Reclaim", func() { require.NoError(b.t, b.try(message{id: "copy", key: "a"})) })
+		require.ErrorIs(b.t, b.try(message{id: "a"}), engine.ErrBusy)
+		b.judge()
+	})
+}
+
+func TestLeased_RetryThatLeavesOutAChargeAtAnotherProviderIsRefused(t *testing.T) {
+	simulated(t, leased, func(b *bed) {
+		require.Error(b.t, b.try(message{id: "a", first: charging(true, errFlaky)}))
+		require.ErrorIs(b.t, b.try(message{id: "a", first: func(ctx context.Context, _ *process) error {
+			_, err := provider.Begin(ctx, provider.Square(), provider.AttemptConfig{Operation: "pay", Parameters: map[string]dedup.Value{"cents": dedup.Int(100)}})
+			return err
+		}}), provider.ErrParametersDiffer)
+	})
+}
+
+func TestLeased_OnAStoreWithoutTransactionsWritesParkTheirIntentAndEventsRefuseIt(t *testing.T) {
+	simulated(t, leased, func(b *bed) {
+		b.failAt(call{method: "Records.SettleRecord", number: 1}, fault{err: errors.ErrUnsupported})
+		b.send(message{id: "a", ends: unknown}, message{id: "b", ends: unknown})
+		b.judge()
+		b.describe = func(in *engine.Input) { in.Publishes = true }
+		require.ErrorIs(b.t, b.try(message{id: "c"}), errors.ErrUnsupported)
+		require.Zero(b.t, b.runsOf("c"))
+	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/internal/restore/age"
 	"github.com/oncebox/oncebox/store"
@@ -33,10 +34,11 @@ func TestRebuild_SendsWhatNoOtherHasSent(t *testing.T) {
 
 func TestRebuild_ThatBeginsDuringARunLetsItRunAgain(t *testing.T) {
 	simulated(t, single, func(b *bed) {
+		b.with(rebuilds(rebuild.Lineage{Root: "billing", Earlier: []string{"billing"}, Before: time.Now()}))
 		lineage := b.service.Lineage.Swap(nil)
 		b.send(message{id: "a", age: time.Hour, muted: true, first: func(context.Context, *process) error { b.service.Lineage.Store(lineage); return nil }})
 		b.judge()
-	}, rebuilds(rebuild.Lineage{Root: "billing", Earlier: []string{"billing"}, Before: time.Now()}))
+	})
 }
 
 func TestRebuild_WaitsWhileAnotherMaySendTheEvents(t *testing.T) {
@@ -52,4 +54,29 @@ func TestRebuild_WaitsWhileAnotherMaySendTheEvents(t *testing.T) {
 		require.NoError(b.t, b.try(message{id: "a"}))
 		b.judgeEffects()
 	}, rebuilds(rebuild.Lineage{Root: "billing"}))
+}
+
+func TestRebuild_KeepsTheAgeOfHistoryOverARetry(t *testing.T) {
+	simulated(t, single, func(b *bed) {
+		b.with(rebuilds(rebuild.Lineage{Root: "billing", Earlier: []string{"billing"}, Before: time.Now()}))
+		b.send(message{id: "a", age: time.Hour, fails: 1, muted: true})
+		b.judge()
+	}, defers)
+}
+
+func TestRebuild_SendsNothingForALetterThatWasDropped(t *testing.T) {
+	simulated(t, single, func(b *bed) {
+		b.service.WasDropped = func(rebuild.Unfinished) bool { return true }
+		b.send(message{id: "a", muted: true})
+		b.judge()
+	}, rebuilds(rebuild.Lineage{Root: "billing", Earlier: []string{"billing"}}))
+}
+
+func TestRebuild_GivesItsEventsTheIDsOfTheEarlierConsumer(t *testing.T) {
+	onEach(t, single|batches, func(b *bed) {
+		expected := dedup.NewMessageID(b.claimOf("b"), 0)
+		b.with(rebuilds(rebuild.Lineage{Root: "billing", Earlier: []string{"billing"}, Sender: "billing"}))
+		b.send(message{id: "a"}, message{id: "b"})
+		require.Equal(b.t, expected, b.published("booked")[1].ID)
+	})
 }

@@ -72,3 +72,21 @@ func TestObserved_MessageWhoseEventsARouterPublishesRunsAgain(t *testing.T) {
 		require.Equal(b.t, 2, b.runsOf("a"))
 	}, observes)
 }
+
+func TestObserved_WithoutALeaseIsADuplicateUnderOne(t *testing.T) {
+	simulated(t, single, func(b *bed) {
+		b.send(message{id: "a"})
+		b.with(enforces, func(b *bed) { b.way = leased })
+		b.send(message{id: "a"})
+		require.Equal(b.t, 1, b.runsOf("a"))
+	}, observes)
+}
+
+func TestObserve_ReportsAWriteThatFailsAsTheHandlersFailure(t *testing.T) {
+	simulated(t, leased, func(b *bed) {
+		require.ErrorIs(b.t, b.try(message{id: "a", first: settling(errFlaky)}), errFlaky)
+		b.failAt(call{method: "Inbox.Begin", number: 1}, outage)
+		require.ErrorIs(b.t, b.try(message{id: "b"}), store.ErrUnavailable)
+		require.Empty(b.t, b.books())
+	}, observes)
+}

@@ -122,3 +122,64 @@ func TestResolve_MakesNoWriteOfAReconcilerThatFindsNothing(t *testing.T) {
 		require.Empty(b.t, b.books())
 	}, findsNothing)
 }
+
+func TestReconciler_FailureOfACommandIsAnsweredWithItsWriteOrNotAtAll(t *testing.T) {
+	simulated(t, leased, func(b *bed) {
+		writes := inTurn(failing(errFlaky))
+		b.config.Recovery.Ask = func(ctx context.Context, _ engine.Pending) (engine.Finding, error) {
+			return engine.NewFinding(store.ResolveFailed, store.Answer{}, why), engine.Settle(ctx, func(ctx context.Context) error { return writes(ctx, nil) })
+		}
+		b.service.Reconciled = func(ctx context.Context, _ feedback.Envelope, _ []byte, failure error) error {
+			require.ErrorIs(b.t, failure, engine.ErrFailedBefore)
+			return b.store.Append(ctx, store.Message{Topic: "answers"})
+		}
+		b.send(message{id: "a", first: failing(errFlaky), ends: skipped})
+		b.judge()
+		require.Len(b.t, b.published("answers"), 1)
+		require.Equal(b.t, 2, b.counts["Records.SettleRecord"])
+	}, recoversBy(dedup.Reconcile))
+}
+
+func TestResolve_LeavesTheRecordIfItsReconcilerFailsOrDoesNotKnow(t *testing.T) {
+	simulated(t, leased, func(b *bed) {
+		b.send(message{id: "a", version: 1, doubts: 1})
+		for name, ask := range map[string]engine.Reconciler{
+			"unknown": func(context.Context, engine.Pending) (engine.Finding, error) { return engine.Finding{}, nil },
+			"panic":   func(context.Context, engine.Pending) (engine.Finding, error) { panic(errPanics) },
+			"write": func(ctx context.Context, _ engine.Pending) (engine.Finding, error) {
+				return engine.NewFinding(store.ResolveCompleted, store.Answer{}, why), settling(errFlaky)(ctx, nil)
+			},
+			"version": func(ctx context.Context, pending engine.Pending) (engine.Finding, error) {
+				b.failAt(call{method: "Versioned.AppliedVersion", number: 1}, refusal)
+				return b.reconcile(ctx, pending)
+			},
+		} {
+			resolved, err := b.process().leased.Resolve(b.t.Context(), b.unresolved()[0], ask, who)
+			require.Equal(b.t, []bool{false, name == "unknown"}, []bool{resolved, err == nil}, name)
+		}
+		resolved, err := b.process().leased.Resolve(b.t.Context(), b.unresolved()[0], b.reconcile, who)
+		require.True(b.t, resolved, err)
+		require.Equal(b.t, []string{"a"}, b.books())
+	}, recoversBy(dedup.Manual))
+}
+
+func TestResolve_AsksForTheReferenceThatWasSentAlthoughTheKeyIsWithheld(t *testing.T) {
+	simulated(t, leasedCall, func(b *bed) {
+		b.config.WithholdKeys = true
+		require.Error(b.t, b.try(message{id: "a", doubts: 1}))
+		one, asked := b.unresolved()[0], ""
+		_, err := b.process().leased.Resolve(b.t.Context(), one, func(ctx context.Context, _ engine.Pending) (_ engine.Finding, err error) {
+			asked, err = provider.Reference(ctx)
+			return engine.Finding{}, err
+		}, who)
+		require.NoError(b.t, err)
+		require.Equal(b.t, one.Calls[0].Reference, asked)
+	})
+}
+
+func TestAbandon_TellsACallerThatTheOutcomeIsUnknown(t *testing.T) {
+	simulated(t, leasedCall, func(b *bed) {
+		b.send(message{id: "a", doubts: 1, ends: unknown}, message{id: "copy", key: "a", ends: unknown})
+		require.Len(b.t, b.told, 2)
+	}, recoversBy(dedup.Abandon))
+}

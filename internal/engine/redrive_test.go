@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/store"
@@ -83,31 +84,6 @@ func TestRedrive_IsAsYoungAsItsOrderAndNoYounger(t *testing.T) {
 	})
 }
 
-func TestRestore_ReleaseOfALostChargeHoldsForItsRetries(t *testing.T) {
-	simulated(t, leased, func(b *bed) {
-		b.restore()
-		b.send(message{id: "a", age: time.Hour, fails: 1, doubts: 1})
-		require.Zero(b.t, b.runsOf("a"))
-		b.resolve(store.ResolveReopened)
-		b.redrive()
-		b.send()
-		b.judge()
-	})
-}
-
-func TestRestore_LostChargeIsRepeatedOnlyWithinItsProvidersWindow(t *testing.T) {
-	simulated(t, leased, func(b *bed) {
-		b.restore()
-		b.send(message{id: "a", age: time.Hour, ends: unknown})
-		b.wait(bank.Window - time.Hour)
-		b.resolve(store.ResolveRepeated)
-		b.redrive()
-		b.send()
-		b.judge()
-		require.Zero(b.t, b.chargesOf(b.message("a")))
-	})
-}
-
 func TestRedrive_CopyIsKnownByWhatItsSubscriberAndAnOuterConsumerSay(t *testing.T) {
 	sent := headers.Copy{Consumer: "shipping", Topic: "other"}.String()
 	onEach(t, single|leased, func(b *bed) {
@@ -127,6 +103,28 @@ func TestRedrive_HeadersThatAnotherMessageHasInheritedDoNotRenewIt(t *testing.T)
 		b.wait(time.Hour)
 		inherited := map[string]string{headers.Redrive: headers.Copy{At: time.Now()}.String(), store.HeaderRedriven: b.claimOf("other").String()}
 		b.send(message{id: "a", age: 2 * time.Hour, headers: inherited, ends: expired})
+		b.judge()
+	})
+}
+
+func TestRedrive_OwnCopyIsNotTakenForTheDeferredOneOfAnotherConsumer(t *testing.T) {
+	onEach(t, single|leased, func(b *bed) {
+		copyFor(time.Hour, message{id: "a", lane: "k"})(b)
+		require.Equal(b.t, 1, b.deliver())
+		own := headers.Copy{Consumer: "billing", Topic: topic}.String()
+		require.NoError(b.t, b.try(message{id: "a", lane: "k", headers: map[string]string{headers.Redrive: own}}))
+		b.send()
+		require.Contains(b.t, b.books(), "a")
+	}, defers)
+}
+
+func TestRedrive_CopyForAnotherIsNotAckedWhileItsKeyCantBeRead(t *testing.T) {
+	onEach(t, single|leased, func(b *bed) {
+		copyFor(time.Hour, message{id: "a", unread: dedup.NotNow(errFlaky)})(b)
+		b.wait(time.Minute)
+		require.Zero(b.t, b.deliver())
+		b.messages["a"].unread, b.messages["a"].ends = errNoKey, permanent
+		b.send()
 		b.judge()
 	})
 }

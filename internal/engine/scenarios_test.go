@@ -81,22 +81,35 @@ func ofFailures() []scenario {
 		},
 		{name: "a message that kills one process", ways: subscribed | ownLoop | endpoint, send: []message{{id: "a", dies: 1}}, parks: true},
 		{name: "a message that kills every process", ways: single, send: []message{{id: "a", dies: always, ends: exhausted}}, parks: true, marks: true},
+		{
+			name: "a failure to read a message that the broker is about to delete", ways: single | leased,
+			send: []message{{id: "a", unread: dedup.NotNow(errFlaky), last: true, ends: invalid}},
+		},
 		{name: "a redelivery", ways: transactional, send: []message{{id: "a", again: true}}, marks: true},
+	}
+}
+
+// waiting leaves a failed message of the ordering key k deferred, so that it does not break up the batch of those behind it.
+func waiting(m message) func(*bed) {
+	return func(b *bed) {
+		m.lane, m.fails, m.err = "k", 1, dedup.RetryAfter(errFlaky, 3*time.Second)
+		require.NoError(b.t, b.try(m))
 	}
 }
 
 func ofDeferral() []scenario {
 	return []scenario{
 		{
-			name: "a key behind a failure", ways: subscribed | shortcuts | serviceLoop, with: []option{defers},
-			send: []message{{id: "a", lane: "k", fails: 2}, {id: "b", lane: "k"}, {id: "other", lane: "l"}, {id: "c", lane: "k"}},
+			name: "a failure and the next of its key", ways: subscribed | serviceLoop, with: []option{defers},
+			send: []message{{id: "a", lane: "k", fails: 2}, {id: "b", lane: "k"}},
 		},
 		{
-			name: "a duplicate and a reused key behind a failure", ways: subscribed, with: []option{defers},
-			send: []message{
-				{id: "a", lane: "k", fails: 1}, {id: "b", lane: "k"}, {id: "copy", key: "b", lane: "k"},
-				{id: "other", key: "b", content: "other", lane: "k", ends: reused},
-			},
+			name: "a key behind a failure", ways: subscribed | shortcuts, with: []option{defers}, given: waiting(message{id: "a"}),
+			send: []message{{id: "b", lane: "k"}, {id: "other", lane: "l"}, {id: "c", lane: "k"}},
+		},
+		{
+			name: "a duplicate and a reused key behind a failure", ways: subscribed, with: []option{defers}, given: waiting(message{id: "a"}),
+			send: []message{{id: "b", lane: "k"}, {id: "copy", key: "b", lane: "k"}, {id: "other", key: "b", content: "other", lane: "k", ends: reused}},
 		},
 		{
 			name: "a key that passes its letter", ways: single | leased, with: []option{defers},
@@ -120,16 +133,18 @@ func ofDeferral() []scenario {
 			send: []message{{id: "c", lane: "k"}},
 		},
 		{
-			name: "an older version behind a failure", ways: subscribed, with: []option{defers}, given: having(message{id: "new", version: 2}),
-			send: []message{{id: "a", lane: "k", fails: 1}, {id: "old", lane: "k", version: 1, ends: skipped}, {id: "b", lane: "k"}},
+			name: "an older version behind a failure", ways: subscribed, with: []option{defers},
+			given: func(b *bed) { b.send(message{id: "new", version: 2}); waiting(message{id: "a"})(b) },
+			send:  []message{{id: "old", lane: "k", version: 1, ends: skipped}, {id: "b", lane: "k"}},
 		},
 		{
-			name: "an older version with the key of a deferred message", ways: transactional, with: []option{defers}, given: having(message{id: "new", version: 2}),
-			send: []message{{id: "a", lane: "k", version: 3, fails: 2}, {id: "old", key: "a", lane: "k", version: 1}},
+			name: "an older version with the key of a deferred message", ways: transactional, with: []option{defers},
+			given: func(b *bed) { b.send(message{id: "new", version: 2}); waiting(message{id: "a", version: 3})(b) },
+			send:  []message{{id: "old", key: "a", lane: "k", version: 1}},
 		},
 		{
 			name: "a deferral that is full", ways: subscribed, with: []option{defers, func(b *bed) { b.deferral.Limit = 2 }},
-			send: []message{{id: "a", lane: "k", fails: 2}, {id: "b", lane: "k"}, {id: "c", lane: "k"}, {id: "d", lane: "k"}},
+			given: waiting(message{id: "a"}), send: []message{{id: "b", lane: "k"}, {id: "c", lane: "k"}, {id: "d", lane: "k"}},
 		},
 		{
 			name: "a type without a handler", ways: subscribed, with: []option{defers},
@@ -180,6 +195,27 @@ func ofLeases() []scenario {
 			given: having(message{id: "a", fails: always, err: errDeclined, ends: permanent}), send: []message{{id: "again", key: "a"}},
 		},
 		{
+			name: "a failure of a handler that was renamed", ways: leased, send: []message{{id: "a"}}, parks: true,
+			given: func(b *bed) {
+				b.config.HasFingerprint, b.recipient = false, engine.Recipient{Name: "old", Handlers: handlers{"new"}}
+				require.Error(b.t, b.try(message{id: "a", fails: 1}))
+				b.recipient.Name = "new"
+			},
+		},
+		{
+			name: "a charge of a handler that was renamed", ways: leased, send: []message{{id: "copy", key: "a", ends: unknown}},
+			given: func(b *bed) {
+				b.config.HasFingerprint, b.recipient = false, engine.Recipient{Name: "old", Handlers: handlers{"new"}}
+				require.Error(b.t, b.try(message{id: "a", first: charging(true, dedup.NoEffect(errFlaky)), ends: abandoned}))
+				b.failures.Add(1)
+				b.recipient.Name = "new"
+			},
+		},
+		{
+			name: "a failure that a later version has overtaken", ways: leased,
+			given: overtaken(message{id: "old", version: 1, fails: 1, ends: skipped}),
+		},
+		{
 			name: "the reread of a failure", ways: leased, with: []option{retriesFailure},
 			given: having(message{id: "a", place: 7, fails: always, err: errDeclined, ends: permanent}), send: []message{{id: "a", place: 7, ends: permanent}},
 		},
@@ -216,10 +252,10 @@ func overtaken(old message) func(*bed) {
 	return func(b *bed) {
 		b.publish(old)
 		b.deliver()
-		waiting := b.queue
+		left := b.queue
 		b.queue = nil
 		b.send(message{id: "new", version: old.version + 1})
-		b.queue = waiting
+		b.queue = left
 	}
 }
 
@@ -239,8 +275,8 @@ func ofAges() []scenario {
 			with: []option{defers, recoversBy(dedup.Reconcile), reconcilerFails(2)}, send: []message{{id: "copy", key: "a", age: old, ends: unknown}},
 		},
 		{
-			name: "a swept message behind a failure", ways: transactional, with: []option{defers}, given: swept,
-			send: []message{{id: "b", lane: "k", fails: 1}, {id: "copy", key: "a", lane: "k", age: old, ends: expired}},
+			name: "a swept message behind a failure", ways: transactional, with: []option{defers},
+			given: func(b *bed) { swept(b); waiting(message{id: "b"})(b) }, send: []message{{id: "copy", key: "a", lane: "k", age: old, ends: expired}},
 		},
 		{
 			name: "a swept charge behind a failure", ways: leased, with: []option{defers}, given: swept,
@@ -268,6 +304,10 @@ func ofAges() []scenario {
 		{
 			name: "a lost charge that a reconciler does not find", ways: leased, with: []option{recoversBy(dedup.Reconcile)}, given: restored,
 			send: []message{{id: "a", age: time.Hour, ends: unknown}},
+		},
+		{
+			name: "a lost charge that is older than its retention", ways: leased, with: []option{recoversBy(dedup.Reconcile)},
+			given: func(b *bed) { swept(b); restored(b) }, send: []message{{id: "copy", key: "a", age: old + time.Hour, ends: unknown}},
 		},
 		{
 			name: "a lost charge that an operator repeats", ways: leased, parks: true,

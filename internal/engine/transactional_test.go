@@ -3,6 +3,8 @@ package engine_test
 import (
 	"context"
 	"errors"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -198,4 +200,67 @@ func TestStore_ThatLacksSomethingStopsMessagesUncountedUnlessItIsOnlyAWatch(t *t
 		require.Equal(b.t, []string{"b"}, b.books())
 		require.Zero(b.t, b.counted.Load())
 	})
+}
+
+func TestFingerprint_OfARetryMayHaveChangedSinceItWasDeferred(t *testing.T) {
+	simulated(t, single, func(b *bed) {
+		waiting(message{id: "a", ends: skipped})(b)
+		require.NoError(b.t, b.holdClaim("a").Commit(b.t.Context()))
+		b.with(func(b *bed) { b.messages["a"].content = "new" })
+		b.send()
+		b.judge()
+	}, defers)
+}
+
+func TestRespelled_CallMatchesByEitherSpellingAndByNoOther(t *testing.T) {
+	simulated(t, direct, func(b *bed) {
+		b.publish(message{id: "a"})
+		p := b.process()
+		for _, c := range []struct {
+			asSent, usual string
+			err           error
+		}{{"1.0", "1", nil}, {"1.00", "1", nil}, {"1.0", "other", nil}, {"2.0", "2", engine.ErrKeyReused}} {
+			in := p.callOf(b.queue[0])
+			in.Fingerprint = engine.Respelled(fingerprintOf(c.asSent), fingerprintOf(c.usual))
+			_, outcome := p.pass(in)
+			require.ErrorIs(b.t, outcome.Err(), c.err, c.asSent)
+		}
+		b.judge()
+	})
+}
+
+func TestCommand_OfAnotherTypeWithTheKeyIsNoDuplicate(t *testing.T) {
+	onEach(t, single|leased, func(b *bed) {
+		b.hook, b.config.HasFingerprint = engine.CommandHook, false
+		b.send(message{id: "a", kind: "reserve"}, message{id: "copy", key: "a", kind: "reserve"}, message{id: "other", key: "a", kind: "release", ends: reused})
+		b.judge()
+	})
+}
+
+func TestSuspects_RunOneAtATime(t *testing.T) {
+	onEach(t, single|leased, func(b *bed) {
+		var running atomic.Int32
+		alone := func(context.Context, *process) error {
+			defer running.Add(-1)
+			if running.Add(1) > 1 {
+				b.wrong("two suspects run at once")
+			}
+			time.Sleep(time.Second)
+			return nil
+		}
+		for _, id := range []string{"a", "b"} {
+			for range 2 {
+				_ = b.try(message{id: id, dies: always, again: true})
+				b.wait(lease)
+			}
+			b.publish(message{id: id, again: true, first: alone})
+		}
+		p := b.process()
+		var deliveries sync.WaitGroup
+		for _, one := range b.queue {
+			deliveries.Go(func() { p.pass(p.input(one, nil)) })
+		}
+		deliveries.Wait()
+		b.judge()
+	}, allows(10))
 }

@@ -1,0 +1,68 @@
+package engine_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/sagas/address"
+	"github.com/oncebox/oncebox/store"
+)
+
+func TestRestore_ReleaseOfALostChargeHoldsForItsRetries(t *testing.T) {
+	simulated(t, leased, func(b *bed) {
+		b.restore()
+		b.send(message{id: "a", age: time.Hour, fails: 1, doubts: 1})
+		require.Zero(b.t, b.runsOf("a"))
+		b.resolve(store.ResolveReopened)
+		b.redrive()
+		b.send()
+		b.judge()
+	})
+}
+
+func TestRestore_LostChargeIsRepeatedOnlyWithinItsProvidersWindow(t *testing.T) {
+	simulated(t, leased, func(b *bed) {
+		b.restore()
+		b.send(message{id: "a", age: time.Hour, ends: unknown})
+		b.wait(bank.Window - time.Hour)
+		b.resolve(store.ResolveRepeated)
+		b.redrive()
+		b.send()
+		b.judge()
+		require.Zero(b.t, b.chargesOf(b.message("a")))
+	})
+}
+
+func TestRestore_ReleaseOfALostCallHoldsOnlyUntilTheNextRestore(t *testing.T) {
+	for again, ends := range map[bool]error{false: nil, true: engine.ErrUnresolved} {
+		simulated(t, leasedCall, func(b *bed) {
+			b.restore()
+			m := message{id: "a", age: time.Hour, fails: 1}
+			require.ErrorIs(b.t, b.try(m), engine.ErrUnresolved)
+			b.resolve(store.ResolveReopened)
+			require.ErrorIs(b.t, b.try(m), errFlaky)
+			if b.wait(time.Second); again {
+				b.restore()
+			}
+			require.ErrorIs(b.t, b.try(m), ends)
+		})
+	}
+}
+
+func TestRestore_CommandKeepsItsProviderKeyWhenItsSagaBeginsAgain(t *testing.T) {
+	simulated(t, leased, func(b *bed) {
+		keys := make(map[string]bool)
+		for i := range 2 {
+			again := command
+			again.Began = address.Began(time.Now().Add(time.Duration(i) * time.Second))
+			metadata := again.Onto(map[string]string{headers.SagaRetention: retention.String(), headers.SagaLasting: "true"})
+			b.send(message{id: again.Key().ID, headers: metadata})
+			keys[b.charges[again.Key().ID][0]] = true
+		}
+		require.Len(b.t, keys, 1)
+	})
+}
