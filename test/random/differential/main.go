@@ -193,7 +193,7 @@ func (r *report) count(one seeded, found result) bool {
 		return false
 	}
 	r.begun++
-	fmt.Fprintf(r.out, "seed %d %s, shrinking: %v\n", one.seed, found.verdict, one.program)
+	fmt.Fprintf(r.out, "seed %d %s, shrinking: %v\n\t%s\n", one.seed, found.verdict, one.program, strings.Join(found.why, "\n\t"))
 	return true
 }
 
