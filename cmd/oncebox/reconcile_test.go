@@ -249,9 +249,12 @@ func TestReconcile_SaysWhenTheProviderIsNoneThatWasCalled(t *testing.T) {
 	b.call(lease, "secret-1", provider.Completed)
 	b.settle(lease, "")
 	export := exportFile(t, "idempotency_key,took_effect\nsecret-1,true\n")
-	b.do(0, "reconcile", "--provider", "stripe", "--export", export)
-	_, errOut := b.do(cli.StatusFound, "reconcile", "--provider", "strip", "--export", export)
-	require.Contains(t, errOut, "nothing was compared")
+	out, errOut := b.do(0, "reconcile", "--provider", "stripe", "--export", export)
+	require.Contains(t, out, "1 record compared; 0 keys of the export belong to none of them")
+	require.NotContains(t, errOut, "nothing was compared")
+	out, errOut = b.do(cli.StatusFound, "reconcile", "--provider", "strip", "--export", export)
+	require.Contains(t, out, "0 records compared; 1 key of the export belongs to none of them")
+	require.Contains(t, errOut, "nothing was compared: no call to a provider of this name was made since then; `oncebox records show` has the names")
 }
 
 func TestReconcile_CompletesOnlyWhatHasItsStatedAmount(t *testing.T) {

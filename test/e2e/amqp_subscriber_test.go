@@ -24,6 +24,7 @@ func TestAMQP_MessageIsAckedOnlyAfterItsHandler(t *testing.T) {
 		way := new(cable)
 		config := queue.config()
 		config.Connection.Dial = way.dial
+		config.Prefetch = 1 // the broker sends the second message only when it has taken the ack of the first
 		subscriber := queue.open(config)
 		messages := queue.subscribe(subscriber)
 
@@ -34,10 +35,6 @@ func TestAMQP_MessageIsAckedOnlyAfterItsHandler(t *testing.T) {
 		inWork.Ack() // too late
 
 		again := next(t, messages)
-		if string(again.Payload) == "1" { // its ack was still under way
-			again.Ack()
-			again = next(t, messages)
-		}
 		require.Equal(t, "2", string(again.Payload))
 		require.Equal(t, "true", again.Metadata.Get(amqp.MetadataRedelivered))
 		again.Ack()
@@ -94,6 +91,21 @@ func TestAMQP_RetryAfterKeepsTheMessageAwayAndTheHandlerFree(t *testing.T) {
 	bed.onceEach("now", "not yet")
 }
 
+func TestAMQP_NackedMessagesThatWaitHoldUpNoOther(t *testing.T) {
+	t.Parallel()
+	eachAMQPKind(t, func(t *testing.T, queue *amqpQueue) {
+		queue.publish(3)
+		config := queue.config()
+		config.NackDelay = 2 * patience // longer than next waits
+		messages := queue.read(config)
+		for _, want := range []string{"1", "2", "3"} {
+			msg := next(t, messages)
+			require.Equal(t, want, string(msg.Payload))
+			msg.Nack()
+		}
+	})
+}
+
 func TestAMQP_NothingIsInWorkWhenAllThatIsPrefetchedWaits(t *testing.T) {
 	t.Parallel()
 	eachAMQPKind(t, func(t *testing.T, queue *amqpQueue) {
@@ -104,7 +116,7 @@ func TestAMQP_NothingIsInWorkWhenAllThatIsPrefetchedWaits(t *testing.T) {
 
 		var first time.Time
 		for i := range config.Prefetch {
-			msg := next(t, messages) // at once, though those before it wait
+			msg := next(t, messages)
 			require.Equal(t, fmt.Sprint(i+1), string(msg.Payload))
 			if first.IsZero() {
 				first = time.Now()

@@ -114,6 +114,8 @@ func TestKafka_BatchesKeepTheOrderOfAPartitionWhereMessagesFail(t *testing.T) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for partition, runs := range b.runs {
+		// Batch is only an upper limit. Each failure in either partition halves the size, which then grows by an eighth for each
+		// full batch. With so many failures, it is chance how small batches get. The test of a single poison has a closer bound.
 		require.Less(t, b.transactions(partition), through, "messages share transactions")
 		turn, attempts := 1, make(map[int]string)
 		for _, run := range runs {

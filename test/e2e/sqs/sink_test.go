@@ -2,6 +2,7 @@ package sqs_test
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"errors"
 	"strings"
@@ -195,19 +196,29 @@ func TestSink_BlamesNoMessageForItsQueueOrForSQSAndQuotesNone(t *testing.T) {
 }
 
 func TestSink_LargeMessagesArriveAndTooLargeOnesAreDead(t *testing.T) {
-	b := setup(t, fifo)
-	// A busy emulator can miss the deadline of a large request. A relay then sends it again, and the queue drops the copy.
-	publish := func(payloads ...string) (words string) {
-		all := b.messages(payloads...)
-		b.until("SQS answers", func() bool {
-			words = b.publish(all...)
-			return !strings.Contains(words, "outage")
-		})
-		return words
-	}
-	require.Equal(t, "ok ok ok", publish(strings.Repeat("a", 1<<20-200), strings.Repeat("b", 200<<10), "c"+strings.Repeat("\x00", 700<<10)))
-	require.Equal(t, "dead ok", publish("a"+strings.Repeat("\x00", 800<<10), "b1"))
-	b.pretend(map[string]string{"MaximumMessageSize": "1024"})
-	require.Equal(t, "dead untried", publish(strings.Repeat("a", 1000), "a2"))
-	require.Equal(t, 4, b.length())
+	onBothKinds(t, func(t *testing.T, b *bed) {
+		// A request that misses its deadline is an outage, after which a relay sends the page again. SQS gets each message
+		// at least once, so only then may a standard queue have copies. A FIFO queue drops them.
+		repeated := false
+		publish := func(payloads ...string) (words string) {
+			all := b.messages(payloads...)
+			b.until("SQS answers", func() bool {
+				logged := len(b.log.String())
+				words = b.publish(all...)
+				late := strings.Contains(words, "outage") && strings.Contains(b.log.String()[logged:], context.DeadlineExceeded.Error())
+				repeated = repeated || late
+				return !late
+			})
+			return words
+		}
+		require.Equal(t, "ok ok ok", publish(strings.Repeat("a", 1<<20-200), strings.Repeat("b", 200<<10), "c"+strings.Repeat("\x00", 700<<10)))
+		require.Equal(t, "dead ok", publish("a"+strings.Repeat("\x00", 800<<10), "b1"))
+		b.pretend(map[string]string{"MaximumMessageSize": "1024"})
+		require.Equal(t, "dead untried", publish(strings.Repeat("a", 1000), "a2"))
+		if repeated && b.kind == standard {
+			require.GreaterOrEqual(t, b.length(), 4)
+		} else {
+			require.Equal(t, 4, b.length())
+		}
+	})
 }
