@@ -27,6 +27,8 @@ var (
 	restoreRepeats = exempt("restore-repeats", "guarantees.md", "a handler that runs again after a restore publishes its messages again, with the same IDs.")
 	// A message has lost its turn at the consumer whose dead letter it was.
 	lettersArePassed = exempt("letters-are-passed", "guarantees.md", "Without `HoldKey`, later messages overtake a dead letter")
+	// With HoldKey, that holds for two classes of letters.
+	keyHoldsNothing = exempt("key-holds-nothing", "flow.md", "A letter for a reused or expired idempotency key holds nothing.")
 	// A credit that was sent before the deployment of its handler has no turn.
 	unhandledIsPassed = exempt("unhandled-is-passed", "guarantees.md", "They always overtake a message whose type has never had a handler.")
 	// With Abandon, an invoice whose own payment has met a fault need not be paid or booked.
@@ -135,8 +137,9 @@ func (w *world) noteErasure(of *intent) {
 			continue
 		}
 		reads := w.isUp(shop) && !w.ledger.isPaused(r.name) // it may have stored a message that it has not acked yet
+		rereads := len(shop.restores) > 0 || slices.ContainsFunc(w.story, func(s step) bool { return s.Verb == "replay" && s.Name == r.name })
 		for _, one := range copies {
-			if reads || !slices.ContainsFunc(unread, func(m site.Message) bool { return m.ID == one.id }) {
+			if reads || rereads || !slices.ContainsFunc(unread, func(m site.Message) bool { return m.ID == one.id }) {
 				w.ledger.work[shop.number].erased[lineOf(r.name, of.Name)] = true
 			}
 		}

@@ -18,6 +18,7 @@ var examples = map[*exemption]string{
 	copyOutlasts:        "open mall paying payments-apart; kill shop publishing; send o1; stop shop; sleep 960h; back all; send o2",
 	restoreRepeats:      "open mall reminders; send o1; wait 20m; restore shop; send o2",
 	lettersArePassed:    "add mailer; send o1 broken; send o2",
+	keyHoldsNothing:     "open mall forever; deploy shop hold; send o1; stop shop; sleep 240h; sleep 960h; back all",
 	unhandledIsPassed:   "deploy shop hold; send o1 credit; send o2; fix all",
 	abandons:            "open mall paying abandon; upset bank breaks; send o1; send o2",
 	erasureDrops:        "add mailer; send o1 broken; send o2; erase o1 drop",

@@ -14,10 +14,13 @@ import (
 // noteLetter is called for each dead letter that the operator sees. It notes what follows from it, and whether the story gives it a cause.
 func (w *world) noteLetter(r reader, l letter) {
 	class, message := l.Letter.Class, lineOf(r.name, l.Letter.MessageID)
-	if !l.intent.holds || w.isLoop(r) {
+	switch {
+	case !l.intent.holds || w.isLoop(r):
 		w.ledger.passable[message] = lettersArePassed
+	case class == dedup.ClassExpired || class == dedup.ClassKeyReused:
+		w.ledger.passable[message] = keyHoldsNothing
 	}
-	if class == dedup.ClassKeyReused || l.Prospect == store.TooOld { // then no claim is left to compare it with
+	if class == dedup.ClassKeyReused || class == dedup.ClassExpired || l.Prospect == store.TooOld { // the latter have no claim to compare with
 		w.ledger.work[w.homes[r.service].number].reused[lineOf(r.name, l.intent.Name)] = true
 	}
 	switch {
