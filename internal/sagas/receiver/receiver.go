@@ -99,6 +99,7 @@ func envelopeOf(msg *message.Message) feedback.Envelope {
 func (r *Receiver) admit(msg *message.Message) (*command, error) {
 	c, err := r.open(envelopeOf(msg))
 	if err == nil {
+		c.msg.SetContext(context.WithoutCancel(msg.Context())) // book outlasts the call, and may need the values of middleware
 		err = errors.Join(r.CheckTopic(c.topic), c.checkAge())
 	}
 	if err != nil && !errors.Is(err, store.ErrUnavailable) {

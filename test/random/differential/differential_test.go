@@ -55,6 +55,7 @@ func TestDifferential_WhatItHasFoundStaysMended(t *testing.T) {
 		"queue open-rows insert | database-sql | o1",
 		"queue open-rows insert | leased database-sql | o1",
 		"late-savepoint fail-until-mended | endpoint-fail | o1",
+		"context-value | service-command-leased tenant-inside | o1",
 	} {
 		var out bytes.Buffer
 		total, err := run(t.Context(), settings{replay: line, workers: 1}, &out)
