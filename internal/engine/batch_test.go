@@ -155,7 +155,7 @@ func TestClaimAhead_IsUsedOnlyForTheSameClaimAndOnlyForAMoment(t *testing.T) {
 				b.deliver()
 				c.change(b)
 				b.send()
-				require.Equal(b.t, c.begins, b.counts["Inbox.Begin"])
+				require.Equal(b.t, c.begins, b.callsOf("Inbox.Begin"))
 				b.send(message{id: "copy of b", key: "b"}, message{id: "copy of other", key: "other"})
 				b.judge()
 			})

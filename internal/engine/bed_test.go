@@ -167,6 +167,13 @@ func (b *bed) failAt(at call, by fault) {
 	b.calls, b.counts, b.failing, b.fault = nil, map[string]int{}, at, by
 }
 
+// callsOf returns how often a method of the store was called since the last failAt.
+func (b *bed) callsOf(method string) int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.counts[method]
+}
+
 // before lets something happen before the next call of a method.
 func (b *bed) before(method string, happen func()) {
 	b.mu.Lock()

@@ -92,7 +92,7 @@ func TestKeepOrder_DefersForASecondConsumerWhatTheFirstHasLetThrough(t *testing.
 				require.Equal(b.t, i == 1, ended)
 				require.Equal(b.t, i == 1 && f.err == nil, outcome.Acks())
 			}
-			require.Equal(b.t, 1, b.counts["Deferring.Defer"])
+			require.Equal(b.t, 1, b.callsOf("Deferring.Defer"))
 		}, defers)
 	}
 }

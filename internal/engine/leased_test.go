@@ -383,7 +383,7 @@ func TestLeased_WriteThatMeetsAnOutageIsRepeatedWithoutItsHandler(t *testing.T) 
 			})
 		}}))
 		b.judge()
-		require.Equal(b.t, 2, b.counts["Records.SettleRecord"])
+		require.Equal(b.t, 2, b.callsOf("Records.SettleRecord"))
 	})
 }
 

@@ -370,7 +370,7 @@ func TestBreaker_LetsOneMessageTryAtATimeUntilTheStoreAnswers(t *testing.T) {
 		require.ErrorIs(b.t, b.try(message{id: "a"}), store.ErrUnavailable)
 		b.publish(message{id: "b"}, message{id: "c"})
 		require.Zero(b.t, b.process().deliverBatch(b.queue))
-		require.Zero(b.t, b.counts["Batches.BeginBatch"])
+		require.Zero(b.t, b.callsOf("Batches.BeginBatch"))
 
 		began := time.Now()
 		require.NoError(b.t, b.try(message{id: "a"}))

@@ -136,7 +136,7 @@ func TestReconciler_FailureOfACommandIsAnsweredWithItsWriteOrNotAtAll(t *testing
 		b.send(message{id: "a", first: failing(errFlaky), ends: skipped})
 		b.judge()
 		require.Len(b.t, b.published("answers"), 1)
-		require.Equal(b.t, 2, b.counts["Records.SettleRecord"])
+		require.Equal(b.t, 2, b.callsOf("Records.SettleRecord"))
 	}, recoversBy(dedup.Reconcile))
 }
 

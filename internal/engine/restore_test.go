@@ -66,3 +66,18 @@ func TestRestore_CommandKeepsItsProviderKeyWhenItsSagaBeginsAgain(t *testing.T) 
 		require.Len(b.t, keys, 1)
 	})
 }
+
+func TestRestore_RepeatOfALostChargeIsParkedIfALaterVersionWasApplied(t *testing.T) {
+	simulated(t, leased, func(b *bed) {
+		b.restore()
+		b.endRestore()
+		b.send(message{id: "a", version: 1, age: time.Hour, ends: unknown})
+		b.resolve(store.ResolveRepeated)
+		b.wait(time.Hour)
+		b.send(message{id: "new", version: 2})
+		b.redrive()
+		b.send()
+		b.judge()
+		require.Zero(b.t, b.runsOf("a"))
+	})
+}
