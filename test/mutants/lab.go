@@ -1,10 +1,12 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -104,7 +106,7 @@ func (l *lab) catch(ctx context.Context, id int, tests []*test, width int) error
 		group.Go(func() error {
 			return l.inSlot(ctx, func() error {
 				run := func(variables ...string) error {
-					_, err := l.run(ctx, t, slowdown*t.took+spareTime, slowdown*t.work+spareWork, variables...)
+					_, err := l.run(ctx, t, nil, slowdown*t.took+spareTime, slowdown*t.work+spareWork, variables...)
 					return err
 				}
 				on := fmt.Sprint(onVariable, "=", id)
@@ -145,9 +147,10 @@ func (l *lab) observe(ctx context.Context, t *test) (err error) {
 	if err := write(log, ""); err != nil {
 		return err
 	}
-	if t.work, err = l.run(ctx, t, longest, longest, reachedVariable+"="+log); err != nil {
+	var printed bytes.Buffer
+	if t.work, err = l.run(ctx, t, &printed, longest, longest, reachedVariable+"="+log); err != nil {
 		if ctx.Err() == nil {
-			l.report.leftOut(t, err)
+			l.report.leftOut(t, err, printed.String())
 		}
 		return ctx.Err()
 	}
@@ -214,7 +217,7 @@ func (l *lab) inSlot(ctx context.Context, do func() error) error {
 }
 
 // run runs a test in a process group of its own, and returns how long it has used a processor.
-func (l *lab) run(ctx context.Context, t *test, patience, work time.Duration, variables ...string) (time.Duration, error) {
+func (l *lab) run(ctx context.Context, t *test, out io.Writer, patience, work time.Duration, variables ...string) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	scratch, err := os.MkdirTemp("", "m") // a killed test can't remove its files
@@ -225,6 +228,7 @@ func (l *lab) run(ctx context.Context, t *test, patience, work time.Duration, va
 	limits := fmt.Sprintf(`chmod 1777 "$TMPDIR"; ulimit -t %.0f; ulimit -d %d; exec "$@"`, work.Seconds(), memoryKB) // Postgres runs as another user
 	command := exec.CommandContext(ctx, "sh", "-c", limits, "sh", t.binary, "-test.short", "-test.failfast", "-test.parallel=6", "-test.run=^"+t.name+"$")
 	command.Dir, command.Env = t.dir, slices.Concat(os.Environ(), variables, []string{"TMPDIR=" + scratch})
+	command.Stdout, command.Stderr, command.WaitDelay = out, out, spareTime
 	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := command.Start(); err != nil {
 		return 0, err

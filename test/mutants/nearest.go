@@ -28,7 +28,7 @@ var subjects = map[string][]suite{
 	"dedup/provider":           append([]suite{{"saga", "Test"}}, ofConsumers...),
 	"saga":                     {{"test/service", "Test"}},
 
-	"outbox":                {{"consumer/sqlqueue", "Test"}, onEachSink, {"test/e2e", "TestJetStream_ TestKafkaExactlyOnce_"}},
+	"outbox":                {{"consumer/sqlqueue", "Test"}, {"store/dynamodb", "TestRunAround_ TestRelay_"}, onEachSink, {"test/e2e", "TestJetStream_ TestKafkaExactlyOnce_"}},
 	"outbox/sink/amqp":      {{"test/e2e", "TestAMQPSink_"}, onEachSink},
 	"outbox/sink/jetstream": {{"test/e2e", "TestJetStream_"}, onEachSink},
 	"outbox/sink/kafka":     {{"test/e2e", "TestKafkaSink TestKafkaExactlyOnce_ TestKafkaRights_"}, onEachSink},

@@ -71,10 +71,10 @@ func (r *report) add(m *mutant, by string, passed int) {
 	r.print("survived", m, fmt.Sprintf("%d tests reach it\n  %s%s%s", passed, m.key, marked("\n  -", m.before()), marked("\n  +", m.after)))
 }
 
-func (r *report) leftOut(t *test, failure error) {
+func (r *report) leftOut(t *test, failure error, printed string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	fmt.Fprintf(r.out, "left out, since it fails without a mutant: %s (%v)\n", t, failure)
+	fmt.Fprintf(r.out, "left out, since it fails without a mutant: %s (%v)\n%.1000s\n", t, failure, strings.ReplaceAll("  "+strings.TrimSpace(printed), "\n", "\n  "))
 }
 
 func (r *report) print(result string, m *mutant, detail string) {
