@@ -115,3 +115,11 @@ func TestSink_WhatATopicCantTakeIsNoFaultOfItsMessages(t *testing.T) {
 	b.queue("missing", nil)
 	require.Equal(t, []error{nil, nil}, b.publish("second", full, b.prefix+"missing"))
 }
+
+func TestSink_ThatIsClosedPublishesNothing(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	queue := b.queue("closed", nil)
+	b.Close()
+	require.ErrorIs(t, b.publish("a", queue)[0], outbox.ErrOutage)
+}
