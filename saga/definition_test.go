@@ -72,3 +72,28 @@ func TestNewRunner_NamesWhatIsWrong(t *testing.T) {
 	_, err = saga.NewRunner(b.store, saga.RunnerConfig{})
 	require.ErrorContains(t, err, "missing")
 }
+
+func TestNewRunner_TakesEachLimitAndNothingBeyondIt(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	checkout, longest := b.saga(b.threeSteps()), strings.Repeat("a", 255)
+	for _, row := range []struct {
+		field         string
+		limit, beyond saga.RunnerConfig
+	}{
+		{"Concurrency", saga.RunnerConfig{Concurrency: 1}, saga.RunnerConfig{Concurrency: -1}},
+		{"Concurrency", saga.RunnerConfig{Concurrency: 1000}, saga.RunnerConfig{Concurrency: 1001}},
+		{"PollMax", saga.RunnerConfig{PollMax: 5 * time.Millisecond}, saga.RunnerConfig{PollMax: 5*time.Millisecond - 1}},
+		{"PollMax", saga.RunnerConfig{PollMax: time.Minute}, saga.RunnerConfig{PollMax: time.Minute + 1}},
+		{"LookAgain", saga.RunnerConfig{LookAgain: 1}, saga.RunnerConfig{LookAgain: -1}},
+		{"MaxDeaths", saga.RunnerConfig{MaxDeaths: 3}, saga.RunnerConfig{MaxDeaths: 2}},
+		{"AnswerTopic", saga.RunnerConfig{AnswerTopic: longest}, saga.RunnerConfig{AnswerTopic: longest + "a"}},
+		{"AnswerTopic", saga.RunnerConfig{AnswerTopic: "answers"}, saga.RunnerConfig{AnswerTopic: "\xff"}},
+		{"Lease", saga.RunnerConfig{Lease: saga.DefaultTimeout + 1}, saga.RunnerConfig{Lease: saga.DefaultTimeout}},
+	} {
+		_, err := saga.NewRunner(b.store, row.limit, checkout)
+		require.NoError(t, err, row.field)
+		_, err = saga.NewRunner(b.store, row.beyond, checkout)
+		require.ErrorContains(t, err, row.field+": ")
+	}
+}

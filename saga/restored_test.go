@@ -15,6 +15,7 @@ import (
 	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/sagas/address"
+	"github.com/oncebox/oncebox/internal/sagas/handle"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
@@ -219,4 +220,17 @@ func TestRestore_AnEffectOfTheLostRunThatNothingUndoesIsKept(t *testing.T) {
 	answer.Metadata.Set(address.Guarded, "true")
 	answer.SetContext(restore.PassOn(t.Context(), time.Now()))
 	require.ErrorIs(t, runner.Answer(answer), letter.ErrAfterUndoing)
+}
+
+func TestRestore_AnAnswerWaitsForItsInstanceBeforeAnyStepHasRun(t *testing.T) {
+	t.Parallel()
+	reserve, _ := lostCommands(t)
+	b := newBed(t)
+	require.NoError(t, whole.Declare(t.Context(), b.store, time.Now(), true))
+	runner := b.desk(b.saga(b.commandingSteps(time.Hour)))
+	b.startRunner(runner)
+	require.Eventually(t, func() bool {
+		_, early := errors.AsType[*handle.EarlyError](runner.Answer(saga.Done(reserve, nil)))
+		return early
+	}, patience, tick)
 }

@@ -180,3 +180,10 @@ func TestUnsettled_WhileACallHasNotEnded(t *testing.T) {
 	require.NoError(t, attempt.End(ctx, provider.Completed))
 	require.False(t, provider.Unsettled(ctx))
 }
+
+// The SDK may have called through a client that has no transport of ours.
+func TestMark_SaysNothingOfARunWithoutAKnownCall(t *testing.T) {
+	t.Parallel()
+	failure := errors.New("the payment failed")
+	require.Equal(t, failure, provider.Mark(provider.WithIntent(t.Context(), intent(newLedger())), failure))
+}
