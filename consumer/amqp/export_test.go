@@ -10,6 +10,9 @@ import (
 // QuorumQueue is the arguments of a queue that Make makes on a server.
 var QuorumQueue = quorumQueue
 
+// WireOf is what a redrive needs of a delivery beside its metadata.
+var WireOf = wireOf
+
 // CheckQueue judges what the management API of a server says of a queue.
 func CheckQueue(answer, server string, maxAttempts int) error {
 	var described queueDescription

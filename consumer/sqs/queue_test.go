@@ -2,6 +2,7 @@ package sqs
 
 import (
 	"testing"
+	"time"
 
 	sdk "github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/stretchr/testify/require"
@@ -23,4 +24,10 @@ func TestQueue_OfAnotherRegionIsRefused(t *testing.T) {
 			require.ErrorIs(t, err, errRegion, host)
 		}
 	}
+}
+
+func TestQueue_HorizonIncludesTheTimeInADeadLetterQueue(t *testing.T) {
+	t.Parallel()
+	require.Equal(t, time.Hour, (&queue{retention: time.Hour}).horizon())
+	require.Equal(t, time.Hour+14*24*time.Hour, (&queue{retention: time.Hour, mostReceives: 1}).horizon())
 }
