@@ -187,7 +187,7 @@ else
 endif
 
 .PHONY: histories
-histories: ## Draw the types and deployments of a consumer at random, and check the end of each message (ARGS='-histories 2000', ARGS='-against COMMIT', ARGS=-sqs; upgrades: ARGS='-from COMMIT')
+histories: ## Draw the types and deployments of a consumer at random, and check the end of each message (ARGS='-histories 2000', ARGS='-against COMMIT', ARGS=-sqs; upgrades: ARGS='-from COMMIT', or ARGS=-alone for this tree by itself)
 	@$(ENV) -postgres $(filter -sqs,$(ARGS)) -- go run ./test/random/histories $(ARGS)
 
 .PHONY: world

@@ -145,6 +145,7 @@ func (w *world) logger() *slog.Logger {
 // pass lets time pass while the processes run. One that dies is started again.
 func (w *world) pass(length time.Duration) {
 	began, end := time.Now(), time.After(length)
+	w.noteBreaks()
 	for look := time.Tick(time.Minute); ; {
 		select {
 		case <-w.deaths:
