@@ -147,7 +147,7 @@ func (w *worker) publishParked(ctx context.Context) error {
 		w.inherits = waiting && (w.inherits || w.cursor.Ahead < 0)
 		due := w.tried(held.Due)
 		if len(due) == 0 {
-			next := w.session.topics.next(parkedEvery)
+			next := w.session.topics.next(began, parkedEvery)
 			if held.Next > 0 {
 				next = min(next, held.Next)
 			} else if len(w.parked.keys)+len(held.Due)+len(resting) == 0 {
@@ -292,7 +292,7 @@ func (w *worker) settle(ctx context.Context, due []store.Parked, results []error
 			o.Attempts++
 			o.Wait, o.Dead, o.Released = w.session.verdict(o.Attempts, f)
 		} else {
-			o.Wait = w.session.topics.next(parkedEvery) // so that another one is tried next
+			o.Wait = w.session.topics.next(w.parked.looked, parkedEvery) // so that another one is tried next
 			w.noteUndecided(one, f.err)
 		}
 		if o.Dead {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -189,5 +190,40 @@ func TestRelay_WhenATopicWorksAgainAllItsMessagesLeaveSoon(t *testing.T) {
 		}
 		end()
 		require.NoError(t, <-ended)
+	})
+}
+
+// slowHoldups counts the polls of parked messages, each of which takes a millisecond.
+type slowHoldups struct {
+	store.Outbox
+	polls *atomic.Int64
+}
+
+func (s slowHoldups) ReadHoldup(ctx context.Context, bucket int, limit store.Limit, resting []string) (store.Holdup, error) {
+	s.polls.Add(1)
+	time.Sleep(time.Millisecond)
+	return s.Outbox.(store.HoldupReader).ReadHoldup(ctx, bucket, limit, resting)
+}
+
+func TestRelay_DoesNotKeepPollingForAFailedTopicThatHasNoMessageLeft(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		st, b := slowHoldups{polls: new(atomic.Int64)}, &bed{t: t, sink: newMemorySink()}
+		in := memory.New()
+		unit, _, err := in.Begin(t.Context(), store.Claim{ID: dedup.ClaimID{1}, Consumer: store.Consumer{Name: "billing", Retention: time.Hour}})
+		require.NoError(t, err)
+		require.NoError(t, outbox.Append(unit.Context(t.Context()), in, text("a", "1"), text("a", "2")))
+		require.NoError(t, unit.Commit(t.Context()))
+		st.Outbox = in
+		b.sink.failWith(func(store.Outgoing) error { return outbox.ErrTopicOutage })
+		defer b.runOn(st, b.sink, nil)()
+		time.Sleep(time.Second)
+		b.sink.failWith(func(store.Outgoing) error { return dedup.Permanent(errors.New("it is too large")) })
+		time.Sleep(time.Minute)
+
+		st.polls.Store(0)
+		time.Sleep(time.Minute)
+		require.Positive(t, st.polls.Load(), "the dead message holds its key")
+		require.LessOrEqual(t, st.polls.Load(), int64(12*store.Buckets), "each bucket looks every five seconds")
 	})
 }

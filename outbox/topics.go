@@ -139,12 +139,13 @@ func (t *topics) resting() (names []string) {
 	return names
 }
 
-// next returns the time until some unavailable topic may be tried, at most limit.
-func (t *topics) next(limit time.Duration) time.Duration {
+// next returns the time until some unavailable topic may be tried, at most limit. It leaves out those that could be tried when the
+// caller has looked for messages: such a topic may have none, and then stays unavailable.
+func (t *topics) next(looked time.Time, limit time.Duration) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, one := range t.known {
-		if !one.out {
+		if !one.out || !one.late().After(looked) {
 			continue
 		}
 		wait := time.Until(one.until)
