@@ -155,7 +155,7 @@ func TestLeased_FormerOwnerIsFenced(t *testing.T) {
 				began := time.Now()
 				m.id = "a"
 				require.ErrorIs(b.t, b.try(m), dedup.ErrLeaseLost)
-				require.LessOrEqual(b.t, time.Since(began), lease/3)
+				require.Equal(b.t, min(m.takes, lease/3), time.Since(began))
 				b.judge()
 			})
 		})

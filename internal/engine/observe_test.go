@@ -47,7 +47,7 @@ func TestObserve_IsNotStoppedByItsRecord(t *testing.T) {
 
 func TestObserved_RunThatIsUnderWayIsAwaited(t *testing.T) {
 	onEach(t, single|leased, func(b *bed) {
-		require.NoError(b.t, b.try(message{id: "a", first: inTurn(func(ctx context.Context, p *process) error {
+		require.NoError(b.t, b.try(message{id: "a", first: inTurn(func(ctx context.Context, _ *process) error {
 			if b.way == single { // where the shadow claim comes with the first write
 				require.NoError(b.t, b.store.Append(ctx, store.Message{Topic: "other"}))
 			}

@@ -52,13 +52,14 @@ func TestRedrive_ForASilentConsumerIsKeptByOneWithoutItsClaim(t *testing.T) {
 	})
 }
 
-func TestRedrive_ForAConsumersFormerNameIsKeptAtOnce(t *testing.T) {
+func TestRedrive_ForAConsumersFormerNameIsKeptAfterTheWait(t *testing.T) {
 	onEach(t, single|leased, func(b *bed) {
 		b.report("former")
 		first := time.Now()
 		b.wait(time.Minute)
 		b.send(message{id: "since"})
 		sent := headers.Copy{Consumer: "former", Topic: topic, At: time.Now(), First: first}
+		b.wait(30 * time.Second)
 		require.NoError(b.t, b.try(message{id: "a", headers: map[string]string{headers.Redrive: sent.String()}, ends: permanent}))
 		b.judge()
 	})
