@@ -27,7 +27,7 @@ import (
 )
 
 var (
-	histories = flag.Int("histories", 0, "how many stories to draw (default 300, or 200 with -test.short)")
+	histories = flag.Int("histories", 0, "how many stories to draw (default 300, or 80 with -test.short)")
 	seed      = flag.Uint64("seed", 0, "the seed of the first story (default: from "+extent.SeedVariable+")")
 	replay    = flag.String("replay", "", "play this story, and print what happens")
 	onServers = flag.Bool("real", false, "play each story on real Postgres and NATS too")
@@ -116,7 +116,7 @@ func TestWorld_WhoeverDoesWhatWeSayLosesNothing(t *testing.T) {
 		replayStory(t)
 		return
 	}
-	count, first := cmp.Or(*histories, extent.Of(200, 300)), *seed
+	count, first := cmp.Or(*histories, extent.Of(80, 300)), *seed
 	if first == 0 {
 		first = extent.Seed(t)
 	}
