@@ -73,7 +73,7 @@ var (
 func changeSince(ctx context.Context, base string) (c change, err error) {
 	tracked, err1 := output(ctx, "git", "diff", "--name-only", "--no-renames", "-z", base, "--")
 	others, err2 := output(ctx, "git", "ls-files", "--others", "--exclude-standard", "-z")
-	required, err3 := output(ctx, "git", "diff", "--no-color", "--no-ext-diff", "-U0", base, "--", "*go.mod")
+	required, err3 := output(ctx, "git", "diff", "--no-color", "--no-ext-diff", "-U0", base, "--", "*go.mod", ":!tools/go.mod") // no test links the tools' modules
 	c.files, c.toolset = strings.FieldsFunc(tracked+others, func(r rune) bool { return r == 0 }), goLine.MatchString(required)
 	for _, line := range moduleLine.FindAllStringSubmatch(required, -1) {
 		if !within(line[1], module) {

@@ -126,11 +126,13 @@ func TestChanged_IsComparedWithWhatHasPassedOrWithTheRelease(t *testing.T) {
 	require.Equal(t, commit(), cleanCommit(t.Context()))
 
 	git("mv", "old name.go", "new.go")
+	write("tools/go.mod", "go 1.27\nrequire example.com/tool v1.0.0\n")
+	git("add", "tools")
 	write("untracked.go", "package a\n")
 	write("sub/go.mod", "go 1.26\nrequire (\n\texample.com/kept v1.0.0\n\texample.com/raised v1.1.0\n)\nrequire "+module+" v0.2.0\n")
 	c, err := changeSince(t.Context(), passed)
 	require.NoError(t, err)
-	require.ElementsMatch(t, []string{passedFile, "old name.go", "new.go", "untracked.go", "sub/go.mod"}, c.files)
+	require.ElementsMatch(t, []string{passedFile, "old name.go", "new.go", "untracked.go", "sub/go.mod", "tools/go.mod"}, c.files)
 	require.Equal(t, []string{"example.com/raised", "example.com/raised"}, c.modules)
 	require.False(t, c.toolset)
 }
