@@ -59,8 +59,11 @@ func TestRedrive_ForAConsumersFormerNameIsKeptAfterTheWait(t *testing.T) {
 		b.wait(time.Minute)
 		b.send(message{id: "since"})
 		sent := headers.Copy{Consumer: "former", Topic: topic, At: time.Now(), First: first}
-		b.wait(30 * time.Second)
-		require.NoError(b.t, b.try(message{id: "a", headers: map[string]string{headers.Redrive: sent.String()}, ends: permanent}))
+		b.publish(message{id: "a", headers: map[string]string{headers.Redrive: sent.String()}, ends: permanent})
+		_, outcome := b.process().pass(b.process().input(b.queue[len(b.queue)-1], nil))
+		require.ErrorIs(b.t, outcome.Err(), engine.ErrBusy)
+		time.Sleep(30 * time.Second)
+		require.Equal(b.t, 1, b.deliver())
 		b.judge()
 	})
 }
