@@ -11,7 +11,16 @@ func (w *world) mend() []fault {
 	w.tell("> the end")
 	w.bringBack(step{})
 	w.ledger.fix()
-	return w.settle(w.pass, false)
+	return w.settle(w.await, false)
+}
+
+// await lets time pass at the end. On real servers, the polls of a long wait take too long, so only stories in memory can show a stall.
+func (w *world) await(length time.Duration) {
+	if w.site.IsReal() && length > time.Minute {
+		w.skip(length)
+		return
+	}
+	w.pass(length)
 }
 
 // finish mends. Only then come the deployments that are left to do, and a last restart, after which the books must still be right.
@@ -21,7 +30,7 @@ func (w *world) finish() []fault {
 		w.tell("> the last deployments")
 		w.fix(step{})
 		w.skip(longestWait) // copies that were not due yet come now
-		found = w.settle(w.pass, true)
+		found = w.settle(w.await, true)
 	}
 	if len(found) > 0 && len(w.faults) == 0 && found[0].mayPass() {
 		w.tell("> restarts, since this is left: %v", found)

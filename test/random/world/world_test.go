@@ -218,12 +218,14 @@ func TestMendedStories_PassInMemoryAndOnRealServers(t *testing.T) {
 	if !testing.Short() {
 		sites["on servers"] = startServers(t)
 	}
-	for _, text := range mendedStories {
-		s, err := parse(text)
-		require.NoError(t, err)
-		for name, open := range sites {
-			assert.Empty(t, playInBubble(t, open, s, nil, usage{}), "%s: %s", name, text)
-		}
+	for i, text := range mendedStories {
+		t.Run(fmt.Sprintf("%02d", i), func(t *testing.T) {
+			s, err := parse(text)
+			require.NoError(t, err)
+			for name, open := range sites {
+				assert.Empty(t, playInBubble(t, open, s, nil, usage{}), "%s: %s", name, text)
+			}
+		})
 	}
 }
 

@@ -46,6 +46,8 @@ type Site interface {
 
 	// Sleep lets a long time pass at little cost. No link is open.
 	Sleep(length time.Duration)
+	// IsReal reports whether it has real servers, on which each simulated minute of polls takes about a second.
+	IsReal() bool
 	// Close ends all goroutines of the site. No link is open.
 	Close()
 }

@@ -126,6 +126,7 @@ func (s *simulation) Rewind(group, topic string, to time.Time) { s.log.Rewind(gr
 func (*simulation) PrepareLanes(string, string)                {}
 func (s *simulation) BrokerAway(away bool)                     { s.log.SetAway(away) }
 func (*simulation) Sleep(length time.Duration)                 { time.Sleep(length) }
+func (*simulation) IsReal() bool                               { return false }
 func (*simulation) Close()                                     {}
 
 type link struct {

@@ -119,6 +119,8 @@ func (s *servers) Sleep(length time.Duration) {
 	s.start()
 }
 
+func (*servers) IsReal() bool { return true }
+
 func (s *servers) Close() {
 	defer onlySite.Unlock()
 	for _, one := range s.databases {
