@@ -21,9 +21,9 @@ func TestRunner_ReportsEachChangeAndSurvivesAHookThatPanics(t *testing.T) {
 		b := newBed(t)
 		checkout := b.saga(b.threeSteps())
 		b.fail("charge", errDown, dedup.Permanent(errDown))
-		var told []string
+		var told []string // several workers would report concurrently
 		var log strings.Builder
-		runner, err := saga.NewRunner(b.store, saga.RunnerConfig{Logger: slog.New(slog.NewTextHandler(&log, nil)), OnEvent: func(_ context.Context, e saga.Event) {
+		runner, err := saga.NewRunner(b.store, saga.RunnerConfig{Concurrency: 1, Logger: slog.New(slog.NewTextHandler(&log, nil)), OnEvent: func(_ context.Context, e saga.Event) {
 			told = append(told, fmt.Sprintln(e.Saga, e.Step, e.Undoing, e.What, e.Status.Ended(), e.Err != nil))
 			panic("a hook's mistake")
 		}}, checkout)

@@ -36,7 +36,7 @@ type RunnerConfig struct {
 	AnswerTopic string
 	// Tracer makes a span for each run of a step or a compensation, in the trace of its instance. Defaults to none.
 	Tracer trace.Tracer
-	// OnEvent is called for each [Event]. It must be quick; a panic in it is recovered and logged. Defaults to none.
+	// OnEvent is called for each [Event], concurrently. It must be quick; a panic in it is recovered and logged. Defaults to none.
 	OnEvent func(context.Context, Event)
 	// Logger gets a warning for each parked instance, with the command that shows it. It also gets an entry when the
 	// store or a step's dependency fails, and when it recovers. Defaults to slog.Default at the time of logging; use

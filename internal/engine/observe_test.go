@@ -90,3 +90,18 @@ func TestObserve_ReportsAWriteThatFailsAsTheHandlersFailure(t *testing.T) {
 		require.Empty(b.t, b.books())
 	}, observes)
 }
+
+func TestObserved_MessageWaitsAloneWhileTheReportsCannotBeRead(t *testing.T) {
+	for _, ways := range [][2]way{{single, single}, {leased, leased}, {single, leased}} {
+		simulated(t, ways[0], func(b *bed) {
+			b.send(message{id: "a"})
+			b.with(enforces, func(b *bed) { b.way = ways[1] })
+			b.failAt(call{method: "ReportFinder.FindReports", number: 1}, longRefusal)
+			require.NoError(b.t, b.try(message{id: "new"}))
+			require.ErrorIs(b.t, b.try(message{id: "a"}), store.ErrUnavailable)
+			b.send(message{id: "a"})
+			require.Equal(b.t, []int{1, 1}, []int{b.runsOf("a"), b.runsOf("new")})
+			require.Zero(b.t, b.counted.Load(), "the wait is no attempt")
+		}, observes)
+	}
+}

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,27 +27,23 @@ type observers struct {
 	// transactional means that some had no lease, as when a program finds out only then that its handler needs one.
 	transactional atomic.Bool
 
-	mu    sync.Mutex
-	until time.Time // no later message has been observed
-	next  time.Time // of the next reading
+	mu     sync.Mutex
+	until  time.Time // no later message has been observed
+	unread error     // why the last reading has failed
+	next   time.Time // of the next reading
 }
 
-// observedUntil reads the reports. An observer makes one when a message arrives, unless it has done so within reportEvery. It fails
-// only in an outage: a store that is slow, or refuses the reports, must not stop the consumer.
+// observedUntil reads the reports. An observer makes one when a message arrives, unless it has done so within reportEvery.
 func (c *Core) observedUntil(ctx context.Context) (time.Time, error) {
 	o := &c.observers
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if time.Now().Before(o.next) {
-		return o.until, nil
+		return o.until, o.unread
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	reports, err := c.roles.ReportFinder.FindReports(ctx, c.config.Name, store.ReportsCurrent)
-	unprepared := errors.Is(err, store.ErrNoRights) || errors.Is(err, store.ErrNoTables)
-	if errors.Is(err, store.ErrUnavailable) && !unprepared && ctx.Err() == nil {
-		return o.until, c.ask(ctx, func(context.Context) error { return err }) // which tells the breaker
-	}
 	for _, one := range reports {
 		if until := one.At.Add(2*reportEvery + age.Skew); one.Consumer.Shadow && until.After(o.until) {
 			o.until = until
@@ -56,14 +53,16 @@ func (c *Core) observedUntil(ctx context.Context) (time.Time, error) {
 		}
 	}
 	o.none.Store(err == nil && o.until.IsZero())
-	if o.next = time.Now().Add(reportEvery); err != nil && !unprepared {
-		o.next = time.Now().Add(reportTimeout)
+	o.unread, o.next = nil, time.Now().Add(reportEvery)
+	if err != nil && !errors.Is(err, store.ErrNoRights) && !errors.Is(err, store.ErrNoTables) {
+		o.unread, o.next = fmt.Errorf("%w: read when observe mode has ended: %w", store.ErrUnavailable, err), time.Now().Add(reportTimeout)
 	}
-	return o.until, nil
+	return o.until, o.unread
 }
 
-// shadowOf returns the shadow claim of a message that an observer may have handled.
-func (c *Core) shadowOf(ctx context.Context, d *delivery) (shadow store.Claim, may bool, _ error) {
+// shadowOf returns the shadow claim of a message that an observer may have handled. With a doubt, it is unknown whether that claim
+// counts. The message must then wait if the claim exists, so a store that can't read the reports holds up no other.
+func (c *Core) shadowOf(ctx context.Context, d *delivery) (shadow store.Claim, may bool, doubt error) {
 	switch {
 	case c.observers.none.Load(), c.identity.Shadow, c.roles.ReportFinder == nil:
 		return shadow, false, nil
@@ -74,15 +73,17 @@ func (c *Core) shadowOf(ctx context.Context, d *delivery) (shadow store.Claim, m
 	case d.stamp.IsZero() && d.isCall() && c.config.Front != "": // an observer keeps no answer that a client could get
 		return shadow, false, nil
 	}
-	until, err := c.observedUntil(ctx)
-	if undated := d.stamp.IsZero() || time.Until(d.stamp) > age.Skew; err != nil || undated && time.Since(until) > undatedWithin || !undated && !d.stamp.Before(until) {
-		return shadow, false, err
+	until, doubt := c.observedUntil(ctx)
+	if undated := d.stamp.IsZero() || time.Until(d.stamp) > age.Skew; undated && time.Since(until) <= undatedWithin || !undated && d.stamp.Before(until) {
+		doubt = nil
+	} else if doubt == nil {
+		return shadow, false, nil
 	}
 	shadow, key := c.blankClaim(), d.key
 	key.Scope = d.claim.Scope
 	id, err := dedup.NewShadowClaimID(c.config.Name, key)
 	shadow.ID, shadow.Scope, shadow.Consumer.Shadow = id, key.Scope, true
-	return shadow, err == nil, nil
+	return shadow, err == nil, doubt
 }
 
 // yieldsTo reports whether an observer has handled the message, or is doing so. It then sets the verdict.
@@ -97,11 +98,14 @@ func (c *Core) yieldsTo(ctx context.Context, d *delivery, shadow *store.Held) bo
 
 // wasObserved is yieldsTo for a transactional consumer. It comes before the claim, since it needs a connection.
 func (c *Transactional) wasObserved(ctx context.Context, d *delivery) (yields bool, err error) {
-	shadow, may, err := c.shadowOf(ctx, d)
+	shadow, may, doubt := c.shadowOf(ctx, d)
 	if !may {
-		return false, err
+		return false, nil
 	}
 	held, err := c.findShadow(ctx, shadow)
+	if held != nil && doubt != nil {
+		return false, doubt
+	}
 	return held != nil && c.yieldsTo(ctx, d, held), err
 }
 
@@ -112,6 +116,9 @@ func (c *Core) findShadow(ctx context.Context, shadow store.Claim) (held *store.
 		if unit, held, err = c.store.Begin(ctx, shadow); unit != nil {
 			_ = unit.Rollback(ctx) // it was only opened to look
 		}
+		if isUnsupported(err) { // so it has none
+			return nil
+		}
 		return err
 	})
 	return held, err
@@ -119,19 +126,22 @@ func (c *Core) findShadow(ctx context.Context, shadow store.Claim) (held *store.
 
 // observedRecord returns the shadow record to which a message yields, or nil.
 func (l *Leased) observedRecord(ctx context.Context, e *leasedDelivery) (held *store.HeldRecord, err error) {
-	shadow, may, err := l.shadowOf(ctx, e.delivery)
+	shadow, may, doubt := l.shadowOf(ctx, e.delivery)
 	if !may {
-		return nil, err
+		return nil, nil
 	}
 	err = l.ask(ctx, func(ctx context.Context) (err error) {
 		held, err = l.store.Find(ctx, shadow.ID, "")
 		return err
 	})
-	if held == nil && err == nil && !e.isCall() && l.observers.transactional.Load() {
+	if held == nil && err == nil && !e.isCall() && (doubt != nil || l.observers.transactional.Load()) {
 		var claim *store.Held
 		if claim, err = l.findShadow(ctx, shadow); claim != nil {
 			held = &store.HeldRecord{Held: *claim}
 		}
+	}
+	if held != nil && doubt != nil {
+		return nil, doubt
 	}
 	if held == nil || l.foreign(e, held) || !l.yieldsTo(ctx, e.delivery, &held.Held) {
 		return nil, err
