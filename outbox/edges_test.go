@@ -3,6 +3,7 @@ package outbox_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -75,6 +76,44 @@ func TestRelay_PublishesTheFirstAndTheLastNumberOfEachWindow(t *testing.T) {
 					}
 				}
 			})
+		})
+	}
+}
+
+// inheritedSink notes for each message whether its page said that a former owner may have published it.
+type inheritedSink struct{ inherited []bool }
+
+func (s *inheritedSink) Publish(_ context.Context, page outbox.Page) []error {
+	for range page.Messages {
+		s.inherited = append(s.inherited, page.Inherited)
+	}
+	return make([]error, len(page.Messages))
+}
+
+func TestRelay_CallsInheritedWhatAFormerOwnerMayHavePublished(t *testing.T) {
+	t.Parallel()
+	const messages, saved = 8, 2
+	for ahead, inherited := range map[int]int{0: 1, 1: 1, 3: 3, 5: 5, 6: 6, store.UnknownAhead: messages - saved} {
+		synctest.Test(t, func(t *testing.T) {
+			st, sink := memory.New(), &inheritedSink{}
+			unit, _, err := st.Begin(t.Context(), store.Claim{ID: dedup.ClaimID{1}, Consumer: store.Consumer{Name: "billing", Retention: time.Hour}})
+			require.NoError(t, err)
+			require.NoError(t, outbox.Append(unit.Context(t.Context()), st, slices.Repeat([]outbox.Message{text("key", "")}, messages)...))
+			require.NoError(t, unit.Commit(t.Context()))
+
+			lease, err := st.Lease(t.Context(), store.LeaseRequest{Relay: store.RelayID{1}, For: time.Second})
+			require.NoError(t, err)
+			cursor := lease.Buckets[store.Message{Key: "key"}.Bucket()].Cursor
+			opened, err := st.Open(t.Context(), nil)
+			require.NoError(t, err)
+			cursor.Cur, cursor.Last, cursor.High, cursor.Ahead = opened.Cur, saved, opened.High, ahead
+			require.NoError(t, st.Save(t.Context(), cursor))
+
+			stop := (&bed{t: t}).runOn(st, sink, func(config *outbox.RelayConfig) { config.PageMessages = 1 })
+			time.Sleep(time.Minute)
+			stop()
+			want := slices.Concat(slices.Repeat([]bool{true}, inherited), make([]bool, messages-saved-inherited))
+			require.Equal(t, want, sink.inherited, "ahead by %d", ahead)
 		})
 	}
 }

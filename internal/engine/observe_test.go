@@ -105,3 +105,11 @@ func TestObserved_MessageWaitsAloneWhileTheReportsCannotBeRead(t *testing.T) {
 		}, observes)
 	}
 }
+
+func TestObserve_ReportsADuplicateThatHasRunAsHandled(t *testing.T) {
+	onEach(t, single|leased, func(b *bed) {
+		require.NoError(b.t, b.try(message{id: "a"}))
+		require.NoError(b.t, b.try(message{id: "copy", key: "a"}))
+		require.Equal(b.t, engine.EventClaimed, b.lastEvent().Kind)
+	}, observes)
+}

@@ -125,3 +125,21 @@ func TestCommand_OfASagaThatHasBegunAgainKeepsItsProviderKey(t *testing.T) {
 	require.Equal(t, keyOfRun("1.shop"), keyOfRun("2.shop"))
 	require.NotEqual(t, keyOfRun("1.shop"), keyOfRun("1.mall"))
 }
+
+func TestSweep_LeavesMessagesWithoutATimestampAlone(t *testing.T) {
+	onEach(t, single|leased|endpoint, func(b *bed) {
+		b.send(message{id: "old"})
+		b.sweepAll()
+		b.send(message{id: "a", undated: true})
+		require.Equal(b.t, []string{"old", "a"}, b.books())
+	})
+}
+
+func TestVersion_OfARecordThatAnOperatorHasCompletedWaitsForTheStore(t *testing.T) {
+	simulated(t, leased, func(b *bed) {
+		require.Error(b.t, b.try(message{id: "new", version: 2, doubts: 1, ends: abandoned}))
+		b.resolve(store.ResolveCompleted)
+		b.failAt(call{method: "Inbox.Begin", number: 1}, outage)
+		require.ErrorIs(b.t, b.try(message{id: "copy", key: "new", version: 2, ends: abandoned}), store.ErrUnavailable)
+	})
+}

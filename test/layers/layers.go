@@ -226,7 +226,7 @@ var (
 	alone = []string{"store/mongodb", "test/faults/crash", "test/faults/cluster", "test/random/order", "examples/orders"}
 	// slowest start first, so that no core is idle at the end.
 	slowest = []string{
-		"test/e2e", "store/postgres", "cmd/oncebox", "outbox", "consumer", "test/faults/crash", "test/service", "store/dynamodb", "store/redis",
+		"test/e2e", "test/random/world", "store/postgres", "cmd/oncebox", "outbox", "consumer", "test/faults/crash", "test/service", "store/dynamodb", "store/redis",
 		"examples", "test/operations/monitoring", "test/env", "test/operations/session", "test/faults/failover", "test/random/differential",
 		"cmd/internal/design/files",
 	}
