@@ -155,3 +155,23 @@ func TestRelay_ADeadRedrivenCopyDoesNotHoldItsKey(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 1, state.Dead, "an operator is still called")
 }
+
+func TestRelay_SaysSoonThatANewcomerPublishesElsewhereAfterHoursBesideAnother(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		st, first := memory.New(), at(rabbit("a", "x"), nil)
+		first.run(t, st)
+		at(rabbit("a", "x"), nil).run(t, st)
+		time.Sleep(time.Hour)
+		var known atomic.Bool // the newcomer takes a moment to find its broker's name
+		late := &placed{memorySink: newMemorySink(), Handle: destination.HandleOf(destination.Sink{Name: func(context.Context) destination.Broker {
+			if !known.Swap(true) {
+				time.Sleep(6 * time.Second)
+			}
+			return rabbit("b", "y")
+		}})}
+		late.run(t, st)
+		time.Sleep(15 * time.Second)
+		require.Equal(t, 1, first.warnings())
+	})
+}

@@ -47,3 +47,11 @@ func TestAgain_OutlivesAResetOnlyIfTheLastReaderLeftMessages(t *testing.T) {
 		}
 	}
 }
+
+func TestWorker_KeepsFromTheHandlerWhatItHasHandedBack(t *testing.T) {
+	t.Parallel()
+	first, second := delivered(1, 7, 9), delivered(1, 8, 10)
+	one := &worker{open: []*nats.Msg{first}}
+	require.NotNil(t, one.message(t.Context(), first))
+	require.Nil(t, one.message(t.Context(), second))
+}

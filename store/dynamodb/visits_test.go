@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/metered"
@@ -132,4 +135,50 @@ func TestRunAround_CountsAttemptsOnlyWhileOtherEventsGetThrough(t *testing.T) {
 			require.Equal(t, 2, dead)
 		})
 	}
+}
+
+func TestRunAround_TakesABucketWhoseLeaseEndsWhileItWaits(t *testing.T) {
+	t.Parallel()
+	b, to := open(t, dynamodb.Config{}), newBroker()
+	b.call(to, note("a", "1"))
+	b.another().relay()
+	requests := func() (all int) {
+		for _, count := range b.wire.Counts() {
+			all += count
+		}
+		return all
+	}
+	var advancing sync.WaitGroup
+	defer advancing.Wait()
+	b.callWith(outbox.RelayConfig{ShutdownGrace: patience}, to, func() {
+		b.send(note("a", "2"))
+		before := requests()
+		advancing.Go(func() { // its first try takes fewer requests than a whole call
+			assert.Eventually(t, func() bool { return requests() > before+12 }, patience, time.Millisecond)
+			b.Advance(2 * time.Hour)
+		})
+	})
+	require.Equal(t, []string{"1", "2"}, to.of("a"))
+}
+
+// silent is a broker that never answers.
+type silent struct{}
+
+func (silent) Publish(ctx context.Context, page outbox.Page) []error {
+	<-ctx.Done()
+	return slices.Repeat([]error{outbox.ErrOutage}, len(page.Messages))
+}
+
+func TestRunAround_LeavesItsEventToTheNextCallIfTheBrokerNeverAnswers(t *testing.T) {
+	t.Parallel()
+	b, to := open(t, dynamodb.Config{}), newBroker()
+	relay, err := outbox.NewRelay(b.Store, silent{}, outbox.RelayConfig{ShutdownGrace: time.Second, LeaseFor: time.Hour, Logger: quiet})
+	require.NoError(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	require.NoError(t, relay.RunAround(ctx, func(context.Context) error { b.send(note("a", "1")); return nil }))
+	require.NoError(t, ctx.Err())
+	b.Advance(2 * time.Hour)
+	b.call(to, note("a", "2"))
+	require.Equal(t, []string{"1", "2"}, to.of("a"))
 }

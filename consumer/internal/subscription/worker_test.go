@@ -333,3 +333,21 @@ func TestLanes_StartTheNextCallsWhileAQuarterAsManyAreSettled(t *testing.T) {
 		})
 	}
 }
+
+// A retry asks for room before it takes its record back, and again before its call.
+func TestLanes_LetARetryCallAsSoonAsItHasItsLease(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var failed atomic.Bool
+		p, r := newPayments(0), &reader{concurrency: 1, window: 10}
+		r.start(t, logOf(1, 1), p.guard(t, func(int) error {
+			if !failed.Swap(true) {
+				return dedup.NoEffect(errDown)
+			}
+			return nil
+		}))
+		pass(time.Minute)
+		p.requirePaid(t, 1, 1)
+		require.Zero(t, p.idle)
+	})
+}

@@ -1,0 +1,21 @@
+package amqp
+
+import (
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/outbox"
+)
+
+func TestSession_AnswersOnceWithAnOutageIfItGetsNoChannel(t *testing.T) {
+	t.Parallel()
+	closed, err := open(Config{URL: os.Getenv("ONCEBOX_AMQP_URL")}.withDefaults())
+	require.NoError(t, err, "ONCEBOX_AMQP_URL must name a RabbitMQ; run `make test/all`")
+	closed.close()
+	var answers []error
+	closed.publish(addressed{routingKey: "orders"}, newLimit(t.Context(), DefaultPublishTimeout), func(err error) { answers = append(answers, err) })
+	require.Len(t, answers, 1)
+	require.ErrorIs(t, answers[0], outbox.ErrOutage)
+}
