@@ -202,7 +202,7 @@ world/blind: ## Take guards out of the product, one at a time, and see when the 
 .PHONY: mutants
 mutants: .bin/gremlins ## Write slips into the product at random, and see which the tests miss (ARGS='-seed 2 -sample 200', ARGS=outbox/parked.go)
 	@go build -o .bin/ ./test/env ./test/mutants
-	@tools/scratch.sh .bin/env -postgres -nats -kafka -rabbitmq -redis -sqs -dynamodb -- .bin/mutants $(ARGS)
+	@tools/scratch.sh .bin/env -postgres -nats -kafka -rabbitmq -redis -sqs -dynamodb -mongodb -- .bin/mutants $(ARGS)
 
 .bin/gremlins: tools/go.mod
 	@cd tools && GOWORK=off go build -o ../.bin/gremlins github.com/go-gremlins/gremlins/cmd/gremlins

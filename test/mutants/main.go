@@ -24,7 +24,7 @@ import (
 var (
 	seed     = flag.Uint64("seed", 1, "the seed of the sample")
 	size     = flag.Int("sample", 200, "how many mutants to try")
-	parallel = flag.Int("parallel", 5*runtime.NumCPU(), "how many tests run at once; most of them wait")
+	parallel = flag.Int("parallel", 3*runtime.NumCPU(), "how many tests run at once; most of them wait")
 	only     = flag.String("tests", "", "run only the tests that this regular expression matches, as in 'outbox.TestRelay_'")
 	resume   = flag.String("resume", "", "a file with the output of an earlier run, whose caught mutants are not tried again")
 	gremlins = flag.String("gremlins", ".bin/gremlins", "the program that finds the operators to change")
