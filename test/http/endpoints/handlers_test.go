@@ -204,45 +204,42 @@ func TestEndpoint_AnswersAnOutageThatAGetMeetsWith503(t *testing.T) {
 type crowded struct {
 	*postgres.Store
 	asking, most atomic.Int32
-	late         atomic.Int32 // questions for which the guard's fixed timeout was too short
 }
 
-func (c *crowded) ask(ctx context.Context) (done func()) {
+func (c *crowded) ask() (done func()) {
 	if now := c.asking.Add(1); now > 1 {
 		c.most.Store(now)
 	}
 	time.Sleep(time.Millisecond) // others would come meanwhile
-	return func() {
-		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			c.late.Add(1)
-		}
-		c.asking.Add(-1)
-	}
+	return func() { c.asking.Add(-1) }
 }
 
 func (c *crowded) BeginRecord(ctx context.Context, claim store.RecordClaim, over *dedup.Record) (store.RecordUnit, *store.HeldRecord, error) {
-	defer c.ask(ctx)()
+	defer c.ask()()
 	return c.Store.BeginRecord(ctx, claim, over)
 }
 
 func (c *crowded) Take(ctx context.Context, claim store.RecordClaim) (store.RecordLease, *store.HeldRecord, error) {
-	defer c.ask(ctx)()
+	defer c.ask()()
 	return c.Store.Take(ctx, claim)
 }
 
 func TestGuard_AsksTheStoreForOneDuplicateAtATime(t *testing.T) {
 	t.Parallel()
+	// A request waits this long for its turn and for the store's answer. On a slow machine, 503 is right after that, and never before.
+	const storeTimeout = 5 * time.Second
 	b := open(t, newPostgres(t, "pgx"))
 	st := &crowded{Store: b.store.(*postgres.Store)}
 	b.store = st
 	for number, guard := range []*httpguard.Guard{b.guard(), b.leased()} {
 		for range 2 { // a new key, and one that is done
 			var all sync.WaitGroup
+			late := time.Now().Add(storeTimeout)
 			for range 100 {
 				all.Go(func() {
-					for again := true; again; { // on a slow machine, 503 is the right answer
+					for again := true; again; {
 						answer := serve(guard.Handler(b.settling(number, created)), b.request(number))
-						again = answer.Code == http.StatusServiceUnavailable && st.late.Load() > 0
+						again = answer.Code == http.StatusServiceUnavailable && time.Now().After(late)
 						assert.True(t, again || answer.Code == created, "%d: %s", answer.Code, answer.Body)
 					}
 				})
