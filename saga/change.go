@@ -68,7 +68,8 @@ func (d *definition) changeBy(out outcome, current store.Saga) (store.SagaChange
 }
 
 // unanswered is the reason of an instance that is parked for want of an answer.
-const unanswered = "no answer has come in time: look for the command among its receiver's dead letters and records"
+const unanswered = "no answer has come in time: look for the command among its receiver's dead letters and records; " +
+	"if it is not there and a retry gets no answer either, its answer is lost: do by hand what the receiver's books lack, and mark the step as done"
 
 // after is [plan.advance], except that a retry also ends a pause, which the state does not show.
 func (p plan) after(state store.SagaState, out outcome) (store.SagaState, error) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -199,6 +200,8 @@ func (s Standing) Prospect(letter StoredLetter) (Prospect, time.Time) {
 // Invariant: no letter becomes safe by growing old.
 func (s Standing) mayHaveForgotten(letter StoredLetter) bool {
 	switch {
+	case strings.HasSuffix(letter.Reason, parked.Late):
+		return true
 	case letter.Class == dedup.ClassKeyReused: // the key was claimed before the letter, and nothing says how long before
 		return !s.Forgotten.IsZero()
 	case letter.ClaimID.IsZero(): // a readable copy may have run at any time since the first failure

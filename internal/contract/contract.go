@@ -76,8 +76,9 @@ type Deployment struct {
 	// Pauses means that its processes follow pauses and rebuilds. Backlog is then what its broker has said at its last start.
 	Pauses  bool            `json:"pauses,omitempty"`
 	Backlog horizon.Backlog `json:"backlog,omitzero"`
-	// Commands means that it takes those of sagas. Its standing says more, but not every broker gives it one.
+	// Commands and Answers mean that it takes those of sagas. Its standing says more, but not every broker gives it one.
 	Commands bool `json:"commands,omitempty"`
+	Answers  bool `json:"answers,omitempty"`
 }
 
 // Terms are what a consumer's claims, versions and waiting messages depend on.

@@ -56,7 +56,12 @@ func (c *Contract) Seen() (last time.Time) {
 
 // OnlyObserves reports whether the consumer has last started in observe mode, and no process is known to enforce. c may be nil.
 func (c *Contract) OnlyObserves(now time.Time) bool {
-	return c != nil && c.Observer != nil && !slices.ContainsFunc(c.Deployments, func(d Deployment) bool { return d.IsUp(now) })
+	return c != nil && c.Observer != nil && !c.IsUp(now)
+}
+
+// IsUp reports whether any deployment is known to have a process. c may be nil.
+func (c *Contract) IsUp(now time.Time) bool {
+	return c != nil && slices.ContainsFunc(c.Deployments, func(d Deployment) bool { return d.IsUp(now) })
 }
 
 // LastRun returns a time after which the deployment has had no process, or zero if it gives no signs of life.

@@ -111,6 +111,18 @@ func (c *Core) maybeForgotten(d *delivery) bool {
 	return time.Since(last.at) >= backlogLasts || last.stamp.Sub(d.stamp) >= freshAge // the latter when a replay begins
 }
 
+// mayBeLate reports whether a message that becomes a dead letter might have had the verdict Expired. Its redrive no longer shows its age.
+func (c *Core) mayBeLate(ctx context.Context, d *delivery) bool {
+	if c.mayHaveOtherKey(d) || !c.maybeForgotten(d) {
+		return c.mayHaveOtherKey(d)
+	}
+	until, err := c.readCutoff(ctx, d)
+	if err != nil {
+		until = time.Now().Add(-c.config.Retention)
+	}
+	return c.before(d.stamp, until)
+}
+
 // readCutoff queries the cutoff for a delivery, and keeps the reading.
 func (c *Core) readCutoff(ctx context.Context, d *delivery) (time.Time, error) {
 	asked := time.Now()

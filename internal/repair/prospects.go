@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/money/partly"
 	"github.com/oncebox/oncebox/internal/roles"
 	sagaletter "github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/internal/stored/parked"
@@ -29,12 +30,17 @@ func isAfterTurning(one store.Forecast) bool {
 	return sagaletter.Says(one.Letter.Reason, sagaletter.ErrLateEvent) && !sagaletter.Says(one.Letter.Reason, sagaletter.ErrSecondEvent)
 }
 
+// isLeftHalfDone reports whether a letter is a command that has failed between its calls, and whose compensation has come.
+func isLeftHalfDone(one store.Forecast) bool {
+	return one.Prospect == store.Undone && partly.IsReason(one.Letter.Reason)
+}
+
 // forLetters returns the next step for letters that are like this one.
 func forLetters(st *roles.Store, one store.Forecast, which Letters) Advice {
 	if waitsForBooking(one) && CanBook(st) {
 		return Advice{IfCauseFixed, Book{Letters: which}}
 	}
-	if sagaletter.IsMissed(one.Letter.Reason) || isOldEvent(one) {
+	if sagaletter.IsMissed(one.Letter.Reason) || isOldEvent(one) || isLeftHalfDone(one) {
 		return Advice{IfBookedByHand, Drop{Letters: which}}
 	}
 	if one.Prospect == store.Runs && parked.IsForeign(one.Letter.Reason) {
@@ -183,7 +189,7 @@ func WordsFor(one store.Forecast) Words {
 	case one.Prospect == store.TooOld && one.Letter.Class == dedup.ClassKeyReused:
 		return Words{WordsOf(store.TooOld).Short, "Another message had its key, and that claim may have been swept. If this one is a retry of that, a run repeats the effect, so drop it."}
 	case one.Prospect == store.TooOld && one.Letter.Class == dedup.ClassInvalidKey:
-		return Words{WordsOf(store.TooOld).Short, "The consumer could not read it, and a readable copy may have run since. Fix the consumer, and check whether the effect exists."}
+		return Words{WordsOf(store.TooOld).Short, "The consumer could not read it, and a readable copy may have run. Fix the consumer, and check whether the effect exists."}
 	case one.Prospect == store.Runs && one.Letter.Reason == parked.FailedBefore:
 		return Words{WordsOf(store.Runs).Short, "It is a copy of a message that has failed for good, and fails in the same way unless that cause is fixed. If it was sent again with a correction, redrive it. If it is a mere copy, and you have dealt with the first letter, drop it."}
 	case one.Prospect == store.TooOld && parked.HasWrittenOutside(one.Letter.Reason):
@@ -208,6 +214,8 @@ func WordsFor(one store.Forecast) Words {
 		return Words{"will stay: too late for its saga", "The instance has had another such event. See whether what this one reports must be undone, and then drop the letter."}
 	case sagaletter.Says(one.Letter.Reason, sagaletter.ErrNeedless):
 		return Words{"will stay: no longer awaited", "The saga has gone on without this answer, and has lost nothing by that. It can be dropped."}
+	case isLeftHalfDone(one):
+		return Words{"will stay: partly done, and its saga has turned back", "No compensation takes back the calls that have taken effect. Undo them by hand, unless that is done, and then drop the letter."}
 	case one.Prospect == store.Undone && triage.StepOf(one.Letter) != "":
 		return Words{"will stay: its saga has undone the step", "The compensation has come, so the command must not run. It can be dropped."}
 	}

@@ -151,9 +151,25 @@ func (a DecideRestoredSagas) settledSagas(ctx context.Context, st *roles.Store, 
 	return slices.DeleteFunc(all, func(one store.Saga) bool { return versions[one.ID] != one.Version }), err
 }
 
+// gatherForSagas returns the facts of a store. Their Standings also have the consumers whose broker gives none, as behind a loop.
+func gatherForSagas(ctx context.Context, st *roles.Store) (triage.Facts, triage.Contracts, error) {
+	facts, err := triage.Gather(ctx, st, store.ReportsCurrent)
+	if err != nil {
+		return facts, nil, err
+	}
+	contracts, err := triage.ContractsOf(ctx, st)
+	for name, signed := range contracts {
+		if fact := facts.Standings[name]; fact.At.IsZero() && signed.Retired.IsZero() && facts.Standings != nil {
+			fact.Sagas.Commands, fact.Sagas.Answers = signed.Last().Commands, signed.Last().Answers
+			facts.Standings[name] = fact
+		}
+	}
+	return facts, contracts, err
+}
+
 // checkReceivers refuses while a consumer of a store may still have a command or an answer from before a restore of the sagas' store.
 func checkReceivers(ctx context.Context, st *roles.Store, restored time.Time) error {
-	facts, err := triage.Gather(ctx, st, store.ReportsCurrent)
+	facts, contracts, err := gatherForSagas(ctx, st)
 	if err != nil {
 		return err
 	}
@@ -164,11 +180,16 @@ func checkReceivers(ctx context.Context, st *roles.Store, restored time.Time) er
 			continue
 		}
 		finished, known := fact.HasFinished(restored, restored)
+		if lag, _ := facts.LagOf(name); !known && fact.Unread != nil { // its broker only counts
+			finished = fact.IsIdle() && fact.At.After(restored)
+		} else if !known {
+			finished = contracts[name].IsUp(facts.Whole.Now) && !facts.Pauses.Has(name) && lag < since
+		}
 		hasDeferred := slices.ContainsFunc(facts.Deferrals, func(one store.Deferrals) bool { return one.Consumer == name && one.Messages > 0 && fact.Sagas.Commands })
 		switch {
 		case facts.Restore.Open && fact.Sagas.Commands:
 			return refusedWith(remarkf("the receiver %q is being restored too, and may still replay commands of these sagas: end its restore first", name))
-		case known && !finished, hasDeferred, fact.Sagas.Commands && facts.Outbox.Oldest() > min(since, answerWithin):
+		case !finished, hasDeferred, fact.Sagas.Commands && facts.Outbox.Oldest() > min(since, answerWithin):
 			return refusedWith(remarkf("%q may still have commands or answers of these sagas from before the restore: let it finish them first, see `%v`", name, ListConsumers{}))
 		}
 	}
@@ -179,7 +200,7 @@ func checkReceivers(ctx context.Context, st *roles.Store, restored time.Time) er
 // answer, which alone tells under which key it has run.
 func checkMemory(ctx context.Context, st *roles.Store, since time.Time) error {
 	const decide = "look in the receivers' books, and decide each instance by itself"
-	facts, err := triage.Gather(ctx, st, store.ReportsCurrent)
+	facts, _, err := gatherForSagas(ctx, st)
 	if err != nil {
 		return err
 	}

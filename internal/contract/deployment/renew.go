@@ -100,7 +100,8 @@ func (r *Deployment) renew(ctx context.Context, all contracts, now time.Time) er
 		}
 		own := &c.Deployments[c.Find(w.Terms)]
 		if !own.Pauses { // release e0af4f26 has saved it, or a restore has lost it
-			own.Pauses, own.Backlog, own.Commands = r.follows, w.backlog, w.sagas(standing.Sagas{}, now).Commands
+			sagas := w.sagas(standing.Sagas{}, now)
+			own.Pauses, own.Backlog, own.Commands, own.Answers = r.follows, w.backlog, sagas.Commands, sagas.Answers
 		}
 	})
 	for _, name := range slices.Sorted(maps.Keys(all.byName)) {

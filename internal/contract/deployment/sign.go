@@ -208,7 +208,8 @@ func (r *Deployment) enter(c *contract.Contract, d *Consumer, began contract.Rea
 	}
 	own.See(now)
 	own.With, own.Pauses, own.Backlog, own.OwnKey = nil, r.follows, d.backlog, d.OwnKey
-	own.Commands = d.sagas(standing.Sagas{}, now).Commands
+	sagas := d.sagas(standing.Sagas{}, now)
+	own.Commands, own.Answers = sagas.Commands, sagas.Answers
 	if d.BehindLoop && d.OwnKey != "" && !slices.Contains(c.OwnKeys, d.OwnKey) {
 		c.OwnKeys = append(c.OwnKeys, d.OwnKey)
 	}

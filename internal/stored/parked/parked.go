@@ -26,6 +26,8 @@ const (
 
 	// Swept follows the reason of [Restored] if the record may also have been swept, long before.
 	Swept = "; it is older than its retention, so it may also have taken effect long before"
+	// Late ends the reason of a message that had no verdict, and was older than the claims that its store had kept.
+	Late = "\nit is older than its consumer's claims, so an earlier copy may have taken effect"
 
 	lost     = "it may have taken effect in what a restore has lost"
 	restored = lost + ": records are distrusted until "

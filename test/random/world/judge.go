@@ -158,7 +158,8 @@ func (a *audit) checkReader(name string) {
 	isGone := func(one sentCopy) bool { return a.used.lets(a.goneBy(name, one), true) }
 	for i, one := range owed {
 		line := lineOf(name, one.of.Name)
-		if a.isGivenUp(name, one.of) || one.unhandled && a.noHandler {
+		isHeld := mentions(a.story, "hold") && slices.ContainsFunc(owed[:i], func(first sentCopy) bool { return first.unhandled && first.of.account() == one.of.account() })
+		if a.isGivenUp(name, one.of) || a.noHandler && (one.unhandled || isHeld && !a.has(name, one.of)) {
 			continue
 		}
 		a.expect(a.has(name, one.of) || isGone(one), vanished, "a line of "+name+" is missing", line)

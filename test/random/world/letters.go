@@ -65,7 +65,11 @@ func (w *world) noteHandwork(effect string, of *intent) {
 	}
 	// A refund needs the result of its charge. One that is partly done has none, nor one that was completed by hand.
 	lacksResult := of.Has("split") && hasCause("charge") || slices.Contains(w.ledger.work[w.homes["payments"].number].lines, lineOf("charge", of.Name))
-	if !hasCause(effect) && (effect != "refund" || !lacksResult) && time.Since(of.sent) < brokerKeeps {
+	// A receiver that has refused a command may accept it in the replay after its restore, when the saga has turned back.
+	isAcceptedLate := slices.ContainsFunc(receivers, func(r reader) bool {
+		return effect == map[string]string{"stock": "release", "till": "refund"}[r.name] && w.ledger.is(rejected, of.Name) && len(w.homes[r.service].restores) > 0
+	})
+	if !hasCause(effect) && !isAcceptedLate && (effect != "refund" || !lacksResult) && time.Since(of.sent) < brokerKeeps {
 		w.ledger.trespass(fault{needless, "a line of " + effect + " must be booked by hand", lineOf(effect, of.Name)})
 	}
 }

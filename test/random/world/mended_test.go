@@ -63,4 +63,9 @@ var mendedStories = []string{
 	"away depot; checkout c1 layaway no-stock; pay c1; wait 20m; send o2; back all; pay c1; sleep 960h",
 	"sleep 40m; rebuild billing; backup depot; rekey billing; restore payments",
 	"send o1; backup shop; rekey billing; restore shop oldest",
+	"open mall paying manual payments-apart loops; send o1; away broker; resend o1 unreadable; sleep 960h; back all; away shop",
+	"open mall paying reconciler retry-failure pivot fed; checkout c1 failing; restore depot oldest; cancel c1; stop payments; back all; fix all; drop billing; checkout c2 direct; kill shop 6",
+	"pause answering; checkout c1; sleep 960h; cancel c1; sleep 240h",
+	"checkout c1 declined split; pause answering; sleep 40m; sleep 240h",
+	"checkout c1 no-stock; pause stock; restore depot",
 }

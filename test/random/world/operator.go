@@ -398,7 +398,7 @@ func (o operator) decideSaga(one store.Saga) {
 		if premise = repair.IfGivenUp; o.isHalfPaid(charge) && o.finishByHand(charge) {
 			premise = repair.IfBookedByHand
 		}
-	case isCommand && one.Undoing && (one.Status == store.SagaCompensationFailed || partly.IsReason(one.Reason)):
+	case isCommand && one.Undoing && (one.Status == store.SagaCompensationFailed || partly.IsReason(one.Reason) || o.hasLostAnswer(one)):
 		o.undoByHand(one.Step, of)
 		premise = repair.IfBookedByHand
 	case isCommand && one.Undoing != o.stands(one.Step, of):
@@ -418,6 +418,16 @@ func (o operator) decideSaga(one store.Saga) {
 	if !o.choose(repair.ForSagas(choices, one), func(asked repair.Premise) bool { return asked == premise }) {
 		o.tell("nothing is offered if %s: %v", premise, errors.Join(choices.Retry.Err, choices.TurnBack.Err, choices.MarkDone.Err))
 	}
+}
+
+// hasLostAnswer reports whether a step is without an answer once more, after the operator has retried it for that reason.
+func (o operator) hasLostAnswer(one store.Saga) bool {
+	log, err := o.store.Sagas.SagaLog(context.Background(), one.ID, most)
+	check(err)
+	unanswered := slices.DeleteFunc(log, func(entry store.SagaEntry) bool {
+		return entry.Step != one.Step || entry.Undoing != one.Undoing || !strings.Contains(entry.Reason, "its answer is lost")
+	})
+	return strings.Contains(one.Reason, "its answer is lost") && len(unanswered) > 1
 }
 
 // hasOpenCommand reports whether a receiver has not read a command, retries one, does not know the outcome of one, or has a
