@@ -106,6 +106,16 @@ func TestObserved_MessageWaitsAloneWhileTheReportsCannotBeRead(t *testing.T) {
 	}
 }
 
+func TestObserved_MessageOfABatchWaitsForTheReportsToo(t *testing.T) {
+	simulated(t, single, func(b *bed) {
+		b.send(message{id: "a"})
+		b.with(enforces, func(b *bed) { b.way = batch })
+		b.failAt(call{method: "ReportFinder.FindReports", number: 1}, longRefusal)
+		b.send(message{id: "new"}, message{id: "a"}, message{id: "last"})
+		require.Equal(b.t, []int{1, 1, 1}, []int{b.runsOf("new"), b.runsOf("a"), b.runsOf("last")})
+	}, observes)
+}
+
 func TestObserve_ReportsADuplicateThatHasRunAsHandled(t *testing.T) {
 	onEach(t, single|leased, func(b *bed) {
 		require.NoError(b.t, b.try(message{id: "a"}))

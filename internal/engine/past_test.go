@@ -2,6 +2,8 @@ package engine_test
 
 import (
 	"context"
+	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -45,6 +47,34 @@ func TestDeferral_DoesNotHideThatAMessageMayHaveRun(t *testing.T) {
 		b.send()
 		b.judge()
 	}, defers)
+}
+
+func TestLetter_OfAnUnreadMessageFromBeforeASweepIsTooOld(t *testing.T) {
+	for name, c := range map[string]struct {
+		message
+		cutoffFails bool
+		want        store.Prospect
+	}{
+		"a late copy":             {message{age: retention + time.Hour, unread: errNoKey}, false, store.TooOld},
+		"with a long reason":      {message{age: retention + time.Hour, unread: errors.New(strings.Repeat("é", store.MaxReasonBytes))}, false, store.TooOld},
+		"with an unknown cutoff":  {message{age: retention + time.Hour, unread: errNoKey}, true, store.TooOld},
+		"a young one":             {message{age: time.Minute, unread: errNoKey}, false, store.NoKey},
+		"young, unknown cutoff":   {message{age: time.Minute, unread: errNoKey}, true, store.NoKey},
+		"one without a timestamp": {message{undated: true, unread: errNoKey}, false, store.NoKey},
+	} {
+		onEach(t, single|leased, func(b *bed) {
+			b.send(message{id: "old"})
+			b.sweepAll()
+			if c.id, c.ends = "copy", invalid; c.cutoffFails {
+				b.failAt(call{method: "Forgetting.Forgotten", number: 1}, longRefusal)
+			}
+			b.send(c.message)
+			forecasts, err := b.store.Forecast(b.t.Context(), b.letters())
+			require.NoError(b.t, err)
+			require.Len(b.t, forecasts, 1, name)
+			require.Equal(b.t, c.want, forecasts[0].Prospect, name)
+		})
+	}
 }
 
 func TestRestore_AReconcilerThatFindsNothingIsBelievedOnlyWhereAKeyHasOneGeneration(t *testing.T) {

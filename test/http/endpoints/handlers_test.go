@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -228,23 +229,37 @@ func TestGuard_AsksTheStoreForOneDuplicateAtATime(t *testing.T) {
 	t.Parallel()
 	// A request waits this long for its turn and for the store's answer. On a slow machine, 503 is right after that, and never before.
 	const storeTimeout = 5 * time.Second
+	type span struct{ began, ended time.Time }
 	b := open(t, newPostgres(t, "pgx"))
 	st := &crowded{Store: b.store.(*postgres.Store)}
 	b.store = st
 	for number, guard := range []*httpguard.Guard{b.guard(), b.leased()} {
 		for range 2 { // a new key, and one that is done
 			var all sync.WaitGroup
-			late := time.Now().Add(storeTimeout)
+			var mu sync.Mutex
+			var refused []span
 			for range 100 {
 				all.Go(func() {
-					for again := true; again; {
+					for {
+						began := time.Now()
 						answer := serve(guard.Handler(b.settling(number, created)), b.request(number))
-						again = answer.Code == http.StatusServiceUnavailable && time.Now().After(late)
-						assert.True(t, again || answer.Code == created, "%d: %s", answer.Code, answer.Body)
+						if answer.Code != http.StatusServiceUnavailable {
+							assert.Equal(t, created, answer.Code, answer.Body)
+							return
+						}
+						mu.Lock()
+						refused = append(refused, span{began, time.Now()})
+						mu.Unlock()
 					}
 				})
 			}
 			all.Wait()
+			for _, one := range refused {
+				require.True(t, slices.ContainsFunc(refused, func(cause span) bool {
+					isShared := number == 0 && cause.began.Before(one.ended) && one.began.Before(cause.ended) // duplicates get the first one's error
+					return cause.ended.Sub(cause.began) >= storeTimeout && (cause == one || isShared)
+				}), "503 after %v", one.ended.Sub(one.began))
+			}
 		}
 		require.Equal(t, 1, b.rows(number))
 		require.Zero(t, st.most.Load())
