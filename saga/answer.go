@@ -95,7 +95,7 @@ func (r *Runner) answer(ctx context.Context, msg *message.Message) error {
 	}
 	switch {
 	case !errors.Is(err, store.ErrNoSaga):
-	case replayed && restored.Open: // its cause may be replayed later
+	case replayed && (restored.Open || time.Since(restored.Ended) < time.Minute): // its cause may be replayed later, or be a retry that waits for the end
 		return fmt.Errorf("%w: %w", err, comesEarly(restored.Until))
 	case time.Since(to.BeganAt()) > r.known.retentionOf(msg.Metadata[address.Saga]):
 		return fmt.Errorf("%w\n%w", err, letter.ErrSwept)
