@@ -196,7 +196,7 @@ func (w *wired) newReceiver(st *roles.Store, by engine.Holder) *receiver.Receive
 		results = st.Sagas
 	}
 	return &receiver.Receiver{
-		Consumer: store.Consumer{Name: w.name, Retention: w.settings.Retention}, Engine: by, Store: st.Inbox, Results: results, AnswerTopic: w.settings.AnswerTopic,
+		Consumer: store.Consumer{Name: w.name, Retention: w.settings.Retention}, Engine: by, Store: st, Results: results, AnswerTopic: w.settings.AnswerTopic,
 		StoreNow: c.storeNow,
 		Patient:  w.takes() == commands && w.mayDefer && !w.settings.NoDefer,
 		Within: func(ctx context.Context, command *message.Message) context.Context {
@@ -235,7 +235,7 @@ func (w *wired) forEngine(runs bool) engine.Service {
 		return service
 	}
 	paired := !slices.ContainsFunc(w.handlers, func(one handler) bool { return !one.command.Paired })
-	service.Reconciled, service.Receiver = w.receiver.Reconciled(paired), letter.Unpaired
+	service.Reconciled, service.Duplicate, service.Receiver = w.receiver.Reconciled(paired), w.receiver.Duplicate(paired), letter.Unpaired
 	if paired {
 		service.Receiver = letter.Paired
 	}

@@ -150,8 +150,10 @@ type Service struct {
 	// Book is nil unless a leased handler also writes in a transaction. It returns that write for what a reconciler has found and not
 	// booked, or nil if the consumer's rules leave it to the reconciler.
 	Book func(message feedback.Envelope, result []byte) func(context.Context) error
-	// Reconciled is nil unless the consumer answers its messages. Receiver then says so in its dead letters.
+	// Reconciled and Duplicate are nil unless the consumer answers its messages. Receiver then says so in its dead letters.
+	// Duplicate sends the answer that a completed record still owes, if any.
 	Reconciled Reconciled
+	Duplicate  func(ctx context.Context, message feedback.Envelope, claim dedup.ClaimID) error
 	Receiver   letter.Receiver
 	// Gate is closed while the consumer is paused. Lineage points to nil unless it is a rebuild, or has one.
 	Gate    *feedback.Gate

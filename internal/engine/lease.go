@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/store"
 )
@@ -214,15 +215,12 @@ func (s *settlement) close() func(ctx context.Context) error {
 	}
 }
 
-// reconciler is the recorded author when a record is resolved under its lease.
-const reconciler = "reconciler of the recovery path"
-
 // ending is how the intent ended, with the answer as it is to be kept.
 func (l *Leased) ending(ctx context.Context, e *leasedDelivery, class dedup.Class, reason string) store.Ending {
 	ending := store.Ending{Class: class, Reason: reason, Answer: l.kept(ctx, e.answer, e.claim.ID), AnswerKept: l.config.Answers.For}
 	ending.Entity, ending.Version = e.claim.Entity, e.claim.Version
 	if class != dedup.ClassIndeterminate && e.finding.verb == ending.Verb() {
-		ending.Who, ending.Why = reconciler, e.finding.why
+		ending.Who, ending.Why = parked.Reconciler, e.finding.why
 	}
 	return ending
 }

@@ -187,7 +187,7 @@ func (l *Leased) askReconciler(ctx context.Context, e *leasedDelivery, o *owned)
 		found, write, err = l.find(asking, l.config.Recovery.Ask, Pending{ClaimID: e.claim.ID, Key: e.key, Generation: o.lease.Generation, Calls: made}, o.lease.Namespace, false)
 	})
 	if err == nil && found.verb == store.ResolveReopened && !l.distrustsFinding(e, found) {
-		err = l.store.DismissCalls(asking, o.lease, reconciler, found.why)
+		err = l.store.DismissCalls(asking, o.lease, parked.Reconciler, found.why)
 	}
 	if err != nil {
 		err = l.blame(asking, e.delivery, err, nil)

@@ -129,6 +129,30 @@ func TestCommand_ThatAnOperatorCompletesParksAStepThatNeedsItsResult(t *testing.
 	require.Empty(t, m.letters("answering"))
 }
 
+func TestCommand_ThatAnOperatorCompletesWhileItWaitsIsAnsweredOnce(t *testing.T) {
+	var runs atomic.Int32
+	m := startMarket(t, receivesLeased(consumer.SafeToRepeat(24*time.Hour)), func(context.Context) error {
+		runs.Add(1)
+		return dedup.RetryAfter(errors.New("no answer"), time.Hour)
+	})
+	command := m.buy("o1")
+	m.deliver(command)
+	m.await("depot failed", 1)
+	unknown, err := m.Store().Unresolved(t.Context(), "depot", 0, 0, 1)
+	require.NoError(t, err)
+	require.Len(t, unknown, 1)
+	require.False(t, m.decide(store.Forecast{Letter: store.StoredLetter{DeadLetter: store.DeadLetter{ClaimID: unknown[0].ClaimID}}}, store.ResolveCompleted))
+	m.exec(`UPDATE ` + m.db.Schema + `.inbox_deferred SET due = now()`)
+	parked := m.reaches("o1", store.SagaUnknown)
+	require.Contains(t, parked.Reason, "lacks its result")
+	m.deliver(command)
+	m.await("depot duplicate", 2)
+	require.NoError(t, saga.NewOperator(m.Store()).MarkDone(t.Context(), parked.ID, "ann", "booked by hand"))
+	m.reaches("o1", store.SagaCompleted)
+	require.Empty(t, m.letters("answering"))
+	require.EqualValues(t, 1, runs.Load())
+}
+
 func TestCompensation_ThatAnOperatorDecidesIsAnswered(t *testing.T) {
 	t.Parallel()
 	for verb, runsInAll := range map[store.Verb]int{store.ResolveCompleted: 1, store.ResolveFailed: 2} {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
@@ -12,13 +13,14 @@ import (
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
 )
 
 // Resolve stores an operator's decision about a record. If that ends a command whose saga waits, it answers the saga in the same
-// transaction, since no delivery will. It finds the command in its dead letter. The errors are those of st.
+// transaction, since no delivery may come. It finds the command in its dead letter; without one, see [AnswerLate]. The errors are those of st.
 func Resolve(ctx context.Context, st *roles.Store, record store.RecordState, decision store.Resolution) (answered bool, err error) {
 	var write func(context.Context) error
 	receivesCommands := st.Repairs != nil && st.Sagas != nil && st.Appender != nil
@@ -33,6 +35,38 @@ func Resolve(ctx context.Context, st *roles.Store, record store.RecordState, dec
 	}
 	err = st.Resolver.Resolve(ctx, decision, write)
 	return err == nil && write != nil, err
+}
+
+// AnswerLate is for a command that is a duplicate. It answers if an operator has completed the record while the command was still
+// with its broker or deferred, so that [Resolve] could not. The errors are those of st.
+func AnswerLate(ctx context.Context, st *roles.Store, by store.Consumer, claim dedup.ClaimID, command *message.Message, paired bool) error {
+	to, err := address.From(command.Metadata)
+	if err != nil || st.Auditing == nil || st.Appender == nil {
+		return err
+	}
+	if has, err := (Book{st.Sagas, by}).Has(ctx, to); has || err != nil {
+		return err
+	}
+	trail, err := st.Auditing.Trail(ctx, store.TrailQuery{About: store.AboutRecord, ClaimID: claim}, 1)
+	if err != nil || len(trail) == 0 || trail[0].Verb != string(store.ResolveCompleted) || trail[0].Who == parked.Reconciler {
+		return err
+	}
+	own := dedup.Key{Scope: to.Key().Scope, ID: dedup.JoinParts(claim.String(), "answered")} // a record that has ended has no transaction
+	id, err := dedup.NewClaimID(by.Name, own)
+	if err != nil {
+		return err
+	}
+	unit, held, err := st.Inbox.Begin(ctx, store.Claim{ID: id, Consumer: by, Scope: own.Scope, IdleTimeout: time.Minute})
+	switch {
+	case err != nil, held != nil && held.Record.Status.Terminal():
+		return err
+	case held != nil:
+		return dedup.NotNow(errors.New("a copy of the command is being answered"))
+	}
+	if err := answer(unit.Context(ctx), st, by, command, paired, store.Resolution{Verb: store.ResolveCompleted}); err != nil {
+		return errors.Join(err, unit.Rollback(ctx))
+	}
+	return unit.Commit(ctx)
 }
 
 // ends reports whether a decision leaves a command done, or without any effect. One that is partly done must not pass for refused.

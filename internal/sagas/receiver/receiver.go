@@ -22,6 +22,7 @@ import (
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/sagas/ending"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
@@ -34,8 +35,8 @@ type Receiver struct {
 	// Consumer is its name and its retention, and Engine the consumer itself.
 	Consumer store.Consumer
 	Engine   engine.Holder
-	// Store classifies errors. Results keeps the results of commands, and is nil unless [Receiver.Receive] is used.
-	Store   store.Base
+	// Store is the consumer's. Results keeps the results of commands, and is nil unless [Receiver.Receive] is used.
+	Store   *roles.Store
 	Results store.Sagas
 	// Patient means that a compensation may wait for an unknown outcome without a limit, since it holds up no other message.
 	Patient bool
@@ -304,6 +305,18 @@ func (r *Receiver) Reconciled(paired bool) engine.Reconciled {
 	}
 }
 
+// Duplicate is [engine.Service].Duplicate. paired is as for [Receiver.Reconciled].
+func (r *Receiver) Duplicate(paired bool) func(context.Context, feedback.Envelope, dedup.ClaimID) error {
+	return func(ctx context.Context, from feedback.Envelope, claim dedup.ClaimID) error {
+		c, err := r.open(from)
+		if err != nil {
+			return nil //nolint:nilerr // nothing says where its answer would go
+		}
+		c.msg.Metadata.Set(address.AnswerTo, c.topic)
+		return ending.AnswerLate(ctx, r.Store, r.Consumer, claim, c.msg, paired)
+	}
+}
+
 func (r *Receiver) endings() ending.Book { return ending.Book{Store: r.Results, Consumer: r.Consumer} }
 
 // keep is [ending.Book.Keep] for the command, or for the one that it undoes.
@@ -348,7 +361,7 @@ func (c *command) answer(ctx context.Context, answer *message.Message, guarded b
 
 // refuseIfPermanent returns the error of the program's function as a refusal, if no retry can help.
 func (c *command) refuseIfPermanent(err error) error {
-	if c.Store.Classify(err) != dedup.ClassPermanent {
+	if c.Store.Inbox.Classify(err) != dedup.ClassPermanent {
 		return err
 	}
 	return c.refusal(err)

@@ -89,3 +89,6 @@ func IsSuperseded(reason string) bool { return strings.HasPrefix(reason, Superse
 
 // IsFinal reports whether it says that a provider gives the same error to each try with the record's keys.
 func IsFinal(reason string) bool { return strings.Contains(reason, provider.ErrFinalError.Error()) }
+
+// Reconciler is the author, in the trail, of a decision that no operator has made.
+const Reconciler = "reconciler of the recovery path"

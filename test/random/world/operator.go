@@ -401,6 +401,7 @@ func (o operator) decideSaga(one store.Saga) {
 	case isCommand && one.Undoing && (one.Status == store.SagaCompensationFailed || partly.IsReason(one.Reason) || o.hasLostAnswer(one)):
 		o.undoByHand(one.Step, of)
 		premise = repair.IfBookedByHand
+	case isCommand && one.Undoing && strings.HasSuffix(one.Reason, "never had the command, retry") && !o.hasEffect(one.Step, of): // it may still come
 	case isCommand && one.Undoing != o.stands(one.Step, of):
 		premise = repair.IfBookedByHand
 	case isCommand && o.hasEffect(one.Step, of) && !one.Undoing: // it was undone in what a restore has lost
