@@ -71,7 +71,7 @@ const (
 // The prospects of letters that are sent only with [RedriveOrder].AsNew, which may repeat an effect.
 const (
 	// AlreadyDone: another message of the intent has taken effect, or a compensation has forestalled it. Or it is an
-	// answer that changes nothing for its saga.
+	// answer that changes nothing for its saga, or a command for which an operator has answered.
 	AlreadyDone Prospect = "done"
 	// PartlyDone: the intent has failed after a call to a provider that had an effect, or may have.
 	PartlyDone Prospect = "partly_done"
@@ -182,7 +182,7 @@ func (s Standing) Prospect(letter StoredLetter) (Prospect, time.Time) {
 		}
 	}
 	switch {
-	case s.Claim != nil && !s.Claim.Failed:
+	case s.Claim != nil && !s.Claim.Failed, s.isRefused(letter):
 		return AlreadyDone, time.Time{}
 	case letter.Class == dedup.ClassExpired, letter.Class == dedup.ClassIndeterminate && s.Record == nil, !claimed && s.mayHaveForgotten(letter):
 		return TooOld, time.Time{}
@@ -193,6 +193,15 @@ func (s Standing) Prospect(letter StoredLetter) (Prospect, time.Time) {
 		return NoKey, time.Time{}
 	}
 	return prospect, until
+}
+
+// isRefused reports whether a letter is a saga's command whose failure an operator has recorded, which has answered that saga.
+func (s Standing) isRefused(letter StoredLetter) bool {
+	if s.Record == nil || s.Record.Record.Failure != dedup.ClassPermanent || letter.Class != dedup.ClassIndeterminate {
+		return false
+	}
+	step, _ := sagaletter.StepOf(letter.Reason)
+	return step.Receiver != sagaletter.AnswersItself
 }
 
 // mayHaveForgotten reports whether the intent of a letter may have had a claim that was swept, or lost in a restore.

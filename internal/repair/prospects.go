@@ -214,6 +214,8 @@ func WordsFor(one store.Forecast) Words {
 		return Words{"will stay: too late for its saga", "The instance has had another such event. See whether what this one reports must be undone, and then drop the letter."}
 	case sagaletter.Says(one.Letter.Reason, sagaletter.ErrNeedless):
 		return Words{"will stay: no longer awaited", "The saga has gone on without this answer, and has lost nothing by that. It can be dropped."}
+	case one.Prospect == store.AlreadyDone && one.Letter.Class == dedup.ClassIndeterminate && triage.StepOf(one.Letter) != "":
+		return Words{"will stay: its outcome is recorded", "Its record says whether it has taken effect, and a redrive does not change that. It can be dropped."}
 	case isLeftHalfDone(one):
 		return Words{"will stay: partly done, and its saga has turned back", "No compensation takes back the calls that have taken effect. Undo them by hand, unless that is done, and then drop the letter."}
 	case one.Prospect == store.Undone && triage.StepOf(one.Letter) != "":

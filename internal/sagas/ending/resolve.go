@@ -34,6 +34,9 @@ func Resolve(ctx context.Context, st *roles.Store, record store.RecordState, dec
 		}
 	}
 	err = st.Resolver.Resolve(ctx, decision, write)
+	if err == nil && decision.Verb == store.ResolveCompleted && st.DeferralOperator != nil { // if this fails, the message only comes at its time
+		_, _ = st.DeferralOperator.RetryDeferred(ctx, store.DeferralOrder{Consumer: record.Consumer.Name, ClaimID: record.ClaimID, Who: decision.Who, Why: decision.Why})
+	}
 	return err == nil && write != nil, err
 }
 

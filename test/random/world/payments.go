@@ -43,7 +43,7 @@ func (o operator) decideRecord(claim dedup.ClaimID) {
 		o.choose(choices, func(premise repair.Premise) bool { return premise == repair.IfGivenUp })
 		return
 	}
-	if wanted.kind == "refund" && !parked.IsRestored(record.Reason) && o.isHalfPaid(movement{kind: "charge", id: wanted.id}) { // its reason asks to undo by hand what there is
+	if wanted.kind == "refund" && (o.isTakenBack(wanted.id) || !parked.IsRestored(record.Reason) && o.isHalfPaid(movement{kind: "charge", id: wanted.id})) { // its reason asks to undo by hand what there is
 		o.undoByHand("charge", o.ledger.intent(wanted.id))
 		o.choose(choices, func(premise repair.Premise) bool { return premise == repair.IfBookedByHand })
 		return
