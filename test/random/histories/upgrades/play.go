@@ -27,6 +27,10 @@ type play struct {
 	switched bool                 // some upgrade has begun
 	starts   int
 	rotated  int
+	// aged means that the stores' clocks have jumped, so that running services take each other for gone. noticed is when
+	// they have seen the latest start since.
+	aged    bool
+	noticed time.Time
 	books
 }
 
@@ -120,12 +124,21 @@ func (p *play) workerOf(service string) *worker {
 	return p.release
 }
 
+// noticeWithin is for how long a process goes by the contracts that it has read. Nothing outside shows when that is over. Until then it
+// is chance, in each release, whether the type of a consumer that has just come back is skipped by the others, or kept.
+const noticeWithin = 2 * time.Second
+
 // start adds a process on each database.
 func (p *play) start(service string) error {
 	own := slices.DeleteFunc(slices.Clone(p.consumers), func(one script.Step) bool { return one.OneOf(services[0], services...) != service })
 	if len(own) == 0 {
 		return nil
 	}
+	defer func() {
+		if p.aged && len(p.running) > 1 {
+			p.noticed = time.Now().Add(noticeWithin)
+		}
+	}()
 	return p.inEach(func(d *database) error {
 		p.starts++
 		one := process{p.workerOf(service), fmt.Sprint(p.name, "-", service, "-", p.starts)}
@@ -175,6 +188,7 @@ func (p *play) rest(ctx context.Context) error {
 }
 
 func (p *play) send(ctx context.Context, step script.Step) error {
+	<-time.After(time.Until(p.noticed))
 	m := sent{step, fmt.Sprint(step.Name, "/", len(p.sent))}
 	p.sent = append(p.sent, m)
 	d := p.databases[m.database()]
@@ -229,6 +243,7 @@ func (p *play) deploy(ctx context.Context, step script.Step) error {
 
 // after lets time pass on the stores' clocks, and all happen that is then due.
 func (p *play) after(ctx context.Context, length time.Duration) error {
+	p.aged = true
 	if err := p.inEach(func(d *database) error { return d.pass(ctx, length) }); err != nil {
 		return err
 	}
