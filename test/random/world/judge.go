@@ -176,6 +176,9 @@ func (a *audit) checkReader(name string) {
 // checkInvoice checks the event of an order, and all that follows from it.
 func (a *audit) checkInvoice(one *intent) {
 	published := a.invoices[one.Name]
+	isGone := func(sent sentCopy) bool { // for the consumer that was to publish
+		return sent.of == one && !a.has("billing", one) && a.used.lets(a.goneBy("billing", sent), true)
+	}
 	a.expect(published <= 1, doubled, "an event is published under two keys", one.Name)
 	switch {
 	case a.isGivenUp("invoice", one):
@@ -183,12 +186,10 @@ func (a *audit) checkInvoice(one *intent) {
 	case a.isGivenUp("billing", one), a.isGivenUp("billing-2", one): // the other of the two may have published
 	case published > 0, a.unretired && !a.has("billing", one):
 	case a.has("billing", one), a.has("billing-2", one):
-		isGone := func(sent sentCopy) bool { // for the earlier consumer, which was to publish
-			return sent.of == one && !a.has("billing", one) && a.used.lets(a.goneBy("billing", sent), true)
-		}
 		a.owe(a.used.lets(unpublishedIsListed, one.unpublished) || slices.ContainsFunc(a.ledger.copies, isGone), "the event of a handled message is not published", "invoice", one)
 	}
-	if published > 0 && a.setup.Has("reminders") {
+	// A restore keeps the invoice, and loses the reminder that waited. Only another run makes that again.
+	if published > 0 && a.setup.Has("reminders") && (len(a.homes["shop"].restores) == 0 || !slices.ContainsFunc(a.ledger.copies, isGone)) {
 		a.oweLine("reminding", one)
 	}
 	charged := a.moved[lineOf("charge", one.Name)] > 0

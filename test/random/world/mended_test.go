@@ -69,6 +69,7 @@ var mendedStories = []string{
 	"checkout c1 declined split; pause answering; sleep 40m; sleep 240h",
 	"checkout c1 no-stock; pause stock; restore depot",
 	"upset bank; checkout c2; stop depot; pause till",
+	"open mall reminders; rekey billing; send o1; restore shop; erase o1 drop",
 	"checkout c1 declined split; cancel c1; attend all; restore shop",
 	"checkout c1 oversized; restore depot; attend all; cancel c1",
 	"checkout c1 flaky; reconcile payments; send o1; backup depot; back all; checkout c3; lose shop; checkout c4; attend all; send o2; restore shop",
