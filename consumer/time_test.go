@@ -2,6 +2,7 @@ package consumer_test
 
 import (
 	"context"
+	"os"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -92,6 +93,21 @@ func TestHandler_TimeoutIsCounted(t *testing.T) {
 		b.acked(order("1"), until(make(chan struct{}), nil))
 		require.Contains(t, b.dead(dedup.ClassExhausted).Reason, "handler timeout is over after 16s")
 	})
+}
+
+func TestHandlerTimeout_IsNamedIfADriverMeetsTheDeadlineFirst(t *testing.T) {
+	t.Parallel()
+	for range 30 { // two timers are due at once, and either may be first
+		synctest.Test(t, func(t *testing.T) {
+			b := setup(t, func(config *consumer.Config) { config.MaxAttempts = 1 })
+			b.acked(order("1"), func(msg *message.Message) ([]*message.Message, error) {
+				at, _ := msg.Context().Deadline()
+				<-time.After(time.Until(at))
+				return nil, os.ErrDeadlineExceeded
+			})
+			require.Contains(t, b.dead(dedup.ClassExhausted).Reason, "handler timeout is over")
+		})
+	}
 }
 
 func TestShutdown_HandlerHasItsGrace(t *testing.T) {

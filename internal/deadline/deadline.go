@@ -48,6 +48,15 @@ func (s *Shared) shared(now time.Time) context.Context {
 	return s.current
 }
 
+// Cause is [context.Cause], except that it waits for the end of a context whose deadline has passed. A driver that gives the deadline to
+// its socket may fail before the context's timer has fired.
+func Cause(ctx context.Context) error {
+	if at, has := ctx.Deadline(); has && !time.Now().Before(at) {
+		<-ctx.Done()
+	}
+	return context.Cause(ctx)
+}
+
 // EndingWith returns a context that ends with the first, and has the values of the second.
 func EndingWith(ends, values context.Context) context.Context { return bounded{ends, values} }
 

@@ -260,7 +260,7 @@ func (n *Endpoint) handleIn(ctx, inside context.Context, x *exchange, unit store
 	handlerCtx, writes := n.openSettlement(inside)
 	failure := n.work(handlerCtx, x.leasedDelivery)
 	panicked = false
-	late := errors.Is(context.Cause(inside), errHandlerTimeout)
+	late := errors.Is(deadline.Cause(inside), errHandlerTimeout)
 	var fault error
 	switch write := writes.close(); {
 	case failure != nil:
