@@ -3,6 +3,7 @@ package layouts_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -43,7 +44,9 @@ func (s *sink) Publish(_ context.Context, page outbox.Page) []error {
 // relay publishes until the sink has what is wanted, and so many messages are parked.
 func (s shop) relay(st transactional, refuses string, want map[string][]string, parked int) {
 	to := &sink{t: s, refuses: refuses, taken: make(map[string][]string)}
-	relay, err := outbox.NewRelay(st, to, outbox.RelayConfig{ShutdownGrace: patience, Logger: silent})
+	// A relay publishes again if a slow store lets its lease expire. Its log then says so.
+	logger := slog.New(slog.NewTextHandler(s.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
+	relay, err := outbox.NewRelay(st, to, outbox.RelayConfig{ShutdownGrace: patience, LeaseFor: patience / 2, Logger: logger})
 	require.NoError(s, err)
 	s.runUntil(relay.Run, func(t *assert.CollectT) {
 		to.mu.Lock()

@@ -75,7 +75,7 @@ var guards = []guard{
 		{forecast, "return !s.Forgotten.IsZero()", "return false"},
 	}},
 	{"done-letter", "the letter of an intent that is done is forecast to run", []cut{
-		{forecast, "switch {\n\tcase s.Claim != nil && !s.Claim.Failed:", "return prospect, until"},
+		{forecast, "switch {\n\tcase s.Claim != nil && !s.Claim.Failed,", "return prospect, until"},
 	}},
 	{"unknown-letter", "a letter whose outcome is unknown is forecast to run", []cut{
 		{forecast, "forgets, effect := remembered(", "return Runs, until"},
