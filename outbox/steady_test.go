@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
@@ -110,11 +109,7 @@ func (p *polled) Open(ctx context.Context, beginnings []string) (store.Opening, 
 // commitOne commits a message with a key of its own.
 func commitOne(t *testing.T, st *memory.Store, number int) {
 	t.Helper()
-	id := dedup.ClaimID{1, byte(number), byte(number >> 8)}
-	unit, _, err := st.Begin(t.Context(), store.Claim{ID: id, Consumer: store.Consumer{Name: "billing", Retention: time.Hour}})
-	require.NoError(t, err)
-	require.NoError(t, outbox.Append(unit.Context(t.Context()), st, text(fmt.Sprint(number), "")))
-	require.NoError(t, unit.Commit(t.Context()))
+	commit(t, st, number, text(fmt.Sprint(number), ""))
 }
 
 // saveWatcher is a store and its sink. It fails a test if anything but Save follows a bucket's page.

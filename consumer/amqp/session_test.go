@@ -31,3 +31,16 @@ func TestAbortable_ClosesAConnectionOnlyUntilItIsKept(t *testing.T) {
 		})
 	}
 }
+
+func TestOpen_NamesTheEndOfItsContextAndNotTheConnectionThatItHasClosed(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	config := Config{URL: "amqp://localhost", Queue: "billing", Connection: amqp.Config{Dial: func(string, string) (net.Conn, error) {
+		silent, _ := net.Pipe()
+		cancel()
+		return silent, nil
+	}}}
+	_, err := open(ctx, config, (*session).findQueue)
+	require.ErrorIs(t, err, context.Canceled)
+}

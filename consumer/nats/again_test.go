@@ -22,6 +22,9 @@ func TestAgain_IsSetForARedeliveryOnly(t *testing.T) {
 		msg := delivered(times, 7, 9)
 		one := &worker{open: []*nats.Msg{msg}}
 		require.Equal(t, again, flow.NoteOf(one.message(t.Context(), msg)).Again)
+		inLane, err := (&turn{open: map[uint64]*delivery{}}).admit(delivered(times, 7, 1))
+		require.NoError(t, err)
+		require.Equal(t, again, inLane.again)
 	}
 }
 

@@ -41,7 +41,7 @@ type turn struct {
 type delivery struct {
 	msg   *nats.Msg
 	at    *nats.MsgMetadata
-	again bool // it was with a reader that may have died
+	again bool // it was delivered before, to a reader that may have died
 }
 
 // read resets the durable and delivers its messages. It returns why the turn has ended.
@@ -142,7 +142,7 @@ func (t *turn) feed(reading context.Context, from *pull, source *subscription.So
 			return failed
 		}
 		source.SetKeys(entries, t.config.OrderingKey.key, func(one *delivery) (*message.Message, bool) {
-			return one.build(0), one.again || one.at.NumDelivered > 1
+			return one.build(0), one.again
 		})
 		source.Put(entries...)
 	}
@@ -158,7 +158,7 @@ func (t *turn) admit(msg *nats.Msg) (*delivery, error) {
 	if t.count++; at.Sequence.Consumer != t.count {
 		return nil, errGap
 	}
-	one := &delivery{msg: msg, at: at, again: at.Sequence.Stream <= t.doubted}
+	one := &delivery{msg: msg, at: at, again: at.Sequence.Stream <= t.doubted || at.NumDelivered > 1}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if at.Sequence.Stream > t.newest {

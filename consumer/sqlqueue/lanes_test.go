@@ -129,7 +129,7 @@ func TestLanes_WindowPassesAWaitingKeyOnlyForAConsumer(t *testing.T) {
 func TestLanes_StartAgainFromAPositionThatWasMoved(t *testing.T) {
 	b := setupStream(t)
 	b.publishKeyed("a1", "a2", "a3")
-	messages := b.listen(b.subscriber(withLanes))
+	messages := b.listen(b.subscriber(withLanes, func(config *sqlqueue.Config) { config.Lease = time.Hour })) // no renewal notices it
 	b.ackInTurn(messages, "a1", "a2")
 	late := b.expect(messages, "a3")["a3"]
 	b.leaves(1)
@@ -175,4 +175,16 @@ func TestLanes_BufferMustHoldABatch(t *testing.T) {
 		_, err := sqlqueue.NewSubscriber(sqlqueue.Config{Batch: 10, Buffer: buffer})
 		require.ErrorContains(t, err, want)
 	}
+}
+
+func TestLanes_AFloorWhoseCommitFailsIsSavedAgain(t *testing.T) {
+	b := setupStream(t)
+	b.publishKeyed("a1")
+	first := b.expect(b.listen(b.subscriber(withLanes)), "a1")["a1"]
+	b.exec(`CREATE SEQUENCE ` + b.in("saves") + `;
+CREATE FUNCTION ` + b.in("refuse") + `() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN IF NEW.offset_acked > 0 AND nextval('` + b.in("saves") + `') = 1 THEN RAISE 'the first save fails'; END IF; RETURN NULL; END $$;
+CREATE CONSTRAINT TRIGGER refuse AFTER UPDATE ON ` + b.in("watermill_offsets_orders") + ` INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION ` + b.in("refuse") + `()`)
+	first.Ack()
+	b.leaves(0)
 }

@@ -2,6 +2,8 @@ package engine_test
 
 import (
 	"context"
+	"log/slog"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -157,4 +159,16 @@ func TestEndpoint_CommitsTheWritesOfSettleWithItsAnswer(t *testing.T) {
 		}}))
 		require.Equal(b.t, []string{"a", "later"}, b.books())
 	})
+}
+
+func TestEndpoint_LogsAFailureAndNoRefusal(t *testing.T) {
+	for err, lines := range map[error]int{errFlaky: 1, errDeclined: 0} {
+		var log strings.Builder
+		simulated(t, endpoint, func(b *bed) {
+			b.config.Logger = slog.New(slog.NewTextHandler(&log, nil))
+			_, told := b.request(message{id: "a", first: func(context.Context, *process) error { return err }})
+			require.Error(b.t, told)
+		})
+		require.Equal(t, lines, strings.Count(log.String(), "a request has failed, and is rolled back"), err)
+	}
 }

@@ -123,3 +123,15 @@ func TestObserve_ReportsADuplicateThatHasRunAsHandled(t *testing.T) {
 		require.Equal(b.t, engine.EventClaimed, b.lastEvent().Kind)
 	}, observes)
 }
+
+func TestObserved_ReportsAreNotReadForEachMessage(t *testing.T) {
+	simulated(t, single, func(b *bed) {
+		b.send(message{id: "a"})
+		b.with(enforces)
+		b.failAt(call{}, fault{})
+		for _, id := range []string{"b", "c", "d"} {
+			require.NoError(b.t, b.try(message{id: id}))
+		}
+		require.Equal(b.t, 1, b.callsOf("ReportFinder.FindReports"))
+	}, observes)
+}

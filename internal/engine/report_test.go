@@ -129,3 +129,11 @@ func TestLetter_NamesTheLaneToWhichARedriveReturnsIt(t *testing.T) {
 		}, with)
 	}
 }
+
+// The sweeper keeps the claims of a consumer that seems to stand still.
+func TestReport_IsSentForAnUnwantedMessageToo(t *testing.T) {
+	onEach(t, single|leased, func(b *bed) {
+		b.send(message{id: "a", unread: engine.ErrUnwanted, ends: skipped})
+		require.Equal(b.t, "messages", b.reported().Front)
+	})
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/contract/lenient"
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/sagas/address"
@@ -53,18 +54,42 @@ func TestRestore_ReleaseOfALostCallHoldsOnlyUntilTheNextRestore(t *testing.T) {
 	}
 }
 
+// A lenient consumer keeps it only if the saga asks for that.
 func TestRestore_CommandKeepsItsProviderKeyWhenItsSagaBeginsAgain(t *testing.T) {
-	simulated(t, leased, func(b *bed) {
-		keys := make(map[string]bool)
-		for i := range 2 {
-			again := command
-			again.Began = address.Began(time.Now().Add(time.Duration(i) * time.Second))
-			metadata := again.Onto(map[string]string{headers.SagaRetention: retention.String(), headers.SagaLasting: "true"})
-			b.send(message{id: again.Key().ID, headers: metadata})
-			keys[b.charges[again.Key().ID][0]] = true
-		}
-		require.Len(b.t, keys, 1)
-	})
+	for _, c := range []struct {
+		terms, lasting string
+		keys           int
+	}{{"{}", "true", 1}, {"{}", "", 1}, {lenient.Terms, "true", 1}, {lenient.Terms, "", 2}} {
+		simulated(t, leased, func(b *bed) {
+			require.NoError(b.t, b.store.SaveContract(b.t.Context(), store.Contract{Consumer: b.config.Name, Revision: 1, Terms: []byte(c.terms)}))
+			keys := make(map[string]bool)
+			for i := range 2 {
+				again := command
+				again.Began = address.Began(time.Now().Add(time.Duration(i) * time.Second))
+				metadata := again.Onto(map[string]string{headers.SagaRetention: retention.String(), headers.SagaLasting: c.lasting})
+				b.send(message{id: again.Key().ID, headers: metadata})
+				keys[b.charges[again.Key().ID][0]] = true
+			}
+			require.Len(b.t, keys, c.keys, "%+v", c)
+		})
+	}
+}
+
+func TestRestore_ACopyIsAsOldAsItsFirstDeadLetter(t *testing.T) {
+	for age, runs := range map[time.Duration]int{time.Minute: 1, 25 * time.Hour: 0} {
+		simulated(t, leased, func(b *bed) {
+			b.restore()
+			b.endRestore()
+			b.wait(24 * time.Hour)
+			redriven := headers.Copy{Consumer: b.config.Name, Topic: topic, ID: headers.Digest("a"), At: time.Now(), First: time.Now().Add(-age)}
+			m := message{id: "a", headers: map[string]string{headers.Redrive: redriven.String()}}
+			if runs == 0 {
+				m.ends = unknown
+			}
+			b.send(m)
+			require.Equal(b.t, runs, b.runsOf("a"), age)
+		})
+	}
 }
 
 func TestRestore_RepeatOfALostChargeIsParkedIfALaterVersionWasApplied(t *testing.T) {

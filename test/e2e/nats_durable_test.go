@@ -90,6 +90,7 @@ func TestNATS_ADurableThatHasDeliveredNothingIsUsedAndWhatItLeavesOutIsTold(t *t
 		}, "messages=5"},
 		"last":     {func(c *jetstream.ConsumerConfig) { c.DeliverPolicy = jetstream.DeliverLastPolicy }, "messages=4"},
 		"original": {func(c *jetstream.ConsumerConfig) { c.ReplayPolicy = jetstream.ReplayOriginalPolicy }, "ReplayPolicy original"},
+		"paused":   {func(c *jetstream.ConsumerConfig) { c.PauseUntil = new(time.Now().Add(time.Hour)) }, "Durable is paused"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

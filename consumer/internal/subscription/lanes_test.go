@@ -21,6 +21,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/store/memory"
 )
 
@@ -44,6 +45,7 @@ type reader struct {
 	began                      time.Time // the timestamp of all records
 	floor                      atomic.Int64
 	read                       atomic.Int64
+	said                       []string // its log, if it has one worker
 }
 
 // start delivers the log from the floor, until the function that it returns is called or the test ends.
@@ -74,8 +76,12 @@ func (r *reader) start(t *testing.T, log []record, handler message.HandlerFunc) 
 }
 
 func (r *reader) feed(ctx, stopping, patience context.Context, output *subscription.Output, log []record) {
+	var logger watermill.LoggerAdapter = watermill.NopLogger{}
+	if r.concurrency == 1 {
+		logger = lines{said: &r.said}
+	}
 	lanes := &subscription.Lanes[record]{
-		Output: output, Log: subscription.NewLog(watermill.NopLogger{}, nil),
+		Output: output, Log: subscription.NewLog(logger, nil),
 		Concurrency: r.concurrency, Batch: r.batch, Window: r.window, NackDelay: time.Second,
 		Message: func(ctx context.Context, one record, _ int) *message.Message {
 			msg := message.NewMessage(strconv.Itoa(one.offset), nil)
@@ -287,9 +293,20 @@ func TestLanes_TheBrakeAlsoServesAHandlerWithoutAConsumer(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var runs atomic.Int32
-		(&reader{concurrency: 1, window: 256}).start(t, logOf(1000, 1000), plain(func(int) error { runs.Add(1); return errDown }))
+		var mended atomic.Bool
+		r := &reader{concurrency: 1, window: 256}
+		stop := r.start(t, logOf(1000, 1000), plain(func(int) error {
+			if runs.Add(1); mended.Load() {
+				return nil
+			}
+			return errDown
+		}))
 		pass(time.Minute)
 		require.InDelta(t, 32+60+12, runs.Load(), 2)
+		mended.Store(true)
+		pass(time.Minute)
+		stop()
+		require.Equal(t, []string{feedback.BrakeOn + ": every recent message was nacked", feedback.BrakeOff}, r.said)
 	})
 }
 

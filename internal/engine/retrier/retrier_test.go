@@ -184,3 +184,22 @@ func TestRetrier_RepeatsTheEndOfADeliveryAndNotTheDelivery(t *testing.T) {
 		require.Equal(b.t, []string{"b1 at 0s", "b2 at 500ms"}, b.runFor(2*lease))
 	})
 }
+
+// silent is a store that never answers a request for due messages.
+type silent struct{ *memory.Store }
+
+func (silent) TakeDeferred(ctx context.Context, _ store.Retrier, _ int, _ time.Duration) ([]store.Due, time.Duration, error) {
+	<-ctx.Done()
+	return nil, 0, ctx.Err()
+}
+
+func TestRetrier_StopsWithinASecondIfTheStoreIsSilent(t *testing.T) {
+	simulated(t, acks, func(b *bed) {
+		b.config.Store = roles.Of(silent{b.store})
+		b.Retrier = retrier.New(b.config)
+		b.put(0, "a1")
+		began := time.Now()
+		require.Empty(b.t, b.runFor(2*poll))
+		require.Equal(b.t, 2*poll+time.Second, time.Since(began))
+	})
+}

@@ -2,8 +2,10 @@ package amqp_test
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -122,4 +124,29 @@ func TestSink_ThatIsClosedPublishesNothing(t *testing.T) {
 	queue := b.queue("closed", nil)
 	b.Close()
 	require.ErrorIs(t, b.publish("a", queue)[0], outbox.ErrOutage)
+}
+
+func TestSink_AMessageThatOneQueueOfAnExchangeRefusesWaits(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	full := b.queue("full", amqp091.Table{"x-max-length": 0, "x-overflow": "reject-publish"})
+	require.NoError(t, b.channel.QueueBind(full, b.prefix, "amq.direct", false, nil))
+	err := b.publish("event", "amq.direct|"+b.prefix)[0]
+	require.ErrorIs(t, err, outbox.ErrTopicOutage)
+	require.ErrorContains(t, err, "get one more copy with each try")
+}
+
+// Each try may take as long as PublishTimeout.
+func TestSink_TriesToConnectOnceForAPage(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	var tries atomic.Int64
+	b.with(amqp.Config{Connection: amqp091.Config{Dial: func(string, string) (net.Conn, error) {
+		tries.Add(1)
+		return nil, os.ErrDeadlineExceeded
+	}}})
+	for _, err := range b.publish("event", "a", "b", "c") {
+		require.ErrorIs(t, err, outbox.ErrOutage)
+	}
+	require.EqualValues(t, 1, tries.Load())
 }

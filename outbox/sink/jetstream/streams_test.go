@@ -79,3 +79,16 @@ func TestSink_AStreamIsNotAskedForItsConsumersWithEachPage(t *testing.T) {
 	seconds := int64(time.Since(began) / time.Second)
 	require.LessOrEqual(t, js.times.Load(), 2+seconds, "for %d pages in %d s", pages, seconds)
 }
+
+// Without the match of ErrOutage, the relay would save a mark beyond what the former owner has published.
+func TestSink_AMessageThatAFormerOwnerMayHaveSentStaysInDoubtWhileItsStreamIsSilent(t *testing.T) {
+	t.Parallel()
+	stream, js, _ := setupInterest(t, 1)
+	to, err := sink.New(js, sink.Config{})
+	require.NoError(t, err)
+	require.NoError(t, to.Resume(t.Context(), outbox.Takeover{Origin: "outbox"}))
+	one := store.Outgoing{Message: store.Message{ID: uuid.NewString(), Topic: stream.CachedInfo().Config.Name}}
+	err = to.Publish(t.Context(), outbox.Page{Origin: "outbox", Inherited: true, Messages: []store.Outgoing{one}})[0]
+	require.ErrorIs(t, err, outbox.ErrTopicOutage)
+	require.ErrorIs(t, err, outbox.ErrOutage)
+}

@@ -34,3 +34,10 @@ func TestTail_WhatComesAfterThePlaceOfAFormerStreamIsRead(t *testing.T) {
 	}
 	require.Equal(t, stretches{{1, 50}, {51, 80}}, read)
 }
+
+func TestParseMark_ReadsBothFormatsAndNothingOfAnotherSink(t *testing.T) {
+	t.Parallel()
+	require.Equal(t, mark{"ORDERS": {Sequence: 7, ID: "a", Shared: true}}, parseMark(`{"ORDERS":{"seq":7,"id":"a","shared":true}}`))
+	require.Equal(t, mark{"ORDERS": {Sequence: 7}}, parseMark(`{"ORDERS":7}`))
+	require.Empty(t, parseMark(`{"ORDERS":7,"INVOICES":"other"}`))
+}

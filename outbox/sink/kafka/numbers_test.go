@@ -95,3 +95,15 @@ func TestConfig_EveryWrongFieldIsNamed(t *testing.T) {
 		require.ErrorContains(t, err, field)
 	}
 }
+
+func TestPortion_CountsKeysValuesAndHeaders(t *testing.T) {
+	t.Parallel()
+	third := make([]byte, batchBytes/3)
+	for name, one := range map[string]kgo.Record{
+		"key": {Key: third}, "value": {Value: third},
+		"header's name": {Headers: []kgo.RecordHeader{{Key: string(third)}}}, "header's value": {Headers: []kgo.RecordHeader{{Value: third}}},
+	} {
+		require.Equal(t, 2, portion([]kgo.Record{one, one, one, one}), name)
+	}
+	require.Equal(t, 1, portion([]kgo.Record{{Value: make([]byte, batchBytes)}, {}}))
+}

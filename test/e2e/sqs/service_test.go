@@ -24,6 +24,7 @@ import (
 	tables "github.com/oncebox/oncebox/consumer/sqlqueue"
 	"github.com/oncebox/oncebox/consumer/sqs"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/store"
@@ -381,4 +382,17 @@ func TestService_AMoveToSQSFromAnotherBrokerIsRefused(t *testing.T) {
 	require.NoError(t, old.append(b.queue.Name, OrderPlaced{"o1"}))
 	require.NoError(t, old.Run(ctx))
 	require.ErrorContains(t, b.shopOn(db, sqs.Broker{}).reading("billing", b.queue.Name).start(), "has read from the broker sqlqueue, and now reads from sqs")
+}
+
+func TestBroker_CountsTheWaitingAndTheRunningMessagesAsUnread(t *testing.T) {
+	b := setup(t, standard)
+	b.send("", numbered("order %d", 15)...)
+	b.subscribe(sqs.Config{}).next()
+	connection, err := sqs.Broker{Client: b.client}.Connect(t.Context(), broker.Service{Logger: b.logger()})
+	require.NoError(t, err)
+	watched, is := connection.(horizon.Watched)
+	require.True(t, is)
+	found, err := watched.Standing(t.Context(), "billing", b.queue.Name, horizon.Mark{})
+	require.NoError(t, err)
+	require.Equal(t, new(int64(15)), found.Unread)
 }
