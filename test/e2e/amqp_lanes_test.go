@@ -138,6 +138,9 @@ func TestAMQPLanes_QueueThatIsRecreatedWithoutOrderIsNotRead(t *testing.T) {
 	config.Logger = log
 	messages := queue.read(config)
 	queue.delete()
+	// If the new queue came first, the server would move the consumer to it and tell no client; see
+	// handle_consuming_queue_down_or_eol in rabbit_channel.erl.
+	log.await(t, "server cancelled the consumer")
 	queue.make(nil)
 	queue.sendAll("a1")
 	log.await(t, "it lacks x-single-active-consumer")
