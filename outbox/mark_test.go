@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -86,6 +87,34 @@ func TestRelay_KeepsTheMarkBeforeParkedMessagesThatAFormerOwnerMayHavePublished(
 	stop()
 	b.pass()
 	require.NotEqual(t, first, b.pass(), "the mark stays behind for ever")
+}
+
+// renewing counts the requests for leases.
+type renewing struct {
+	store.Outbox
+	leases atomic.Int32
+}
+
+func (r *renewing) Lease(ctx context.Context, request store.LeaseRequest) (store.Lease, error) {
+	defer r.leases.Add(1)
+	return r.Outbox.Lease(ctx, request)
+}
+
+func TestRelay_KeepsThatMarkWhenOnlyOtherBucketsHaveMessages(t *testing.T) {
+	t.Parallel()
+	b := newMarkedBed(t, outbox.ErrTopicOutage)
+	st := &renewing{Outbox: b.st}
+	stop := b.runOn(st, b.to, nil)
+	require.NotEqual(t, b.bucket, store.Message{Key: "elsewhere"}.Bucket())
+	for _, payload := range []string{"a", "b"} {
+		b.append(text("elsewhere", payload))
+		b.eventually(func() bool { return slices.Contains(b.to.payloads(), payload) }, func() string { return fmt.Sprint(b.to.payloads()) })
+		before := st.leases.Load()
+		b.eventually(func() bool { return st.leases.Load() > before }, func() string { return "no lease was renewed" })
+	}
+	stop()
+	first, _ := b.to.resumed.Load(b.bucket)
+	require.Equal(t, first, b.pass())
 }
 
 func TestRelay_MovesTheMarkPastADeadMessage(t *testing.T) {

@@ -188,7 +188,7 @@ func (s *session) handOut(taken, cursors []store.Cursor, windows map[int]window)
 			s.buckets[cursor.Bucket].windows <- next // it has room: the worker is idle
 			continue
 		}
-		if one := s.buckets[cursor.Bucket]; one != nil && one.unsure {
+		if one := s.buckets[cursor.Bucket]; one != nil && one.hasDoubts() {
 			cursor.Ahead = store.UnknownAhead
 		}
 		s.idle[cursor.Bucket] = cursor

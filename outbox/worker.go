@@ -121,7 +121,7 @@ func (w *worker) publishAll(ctx context.Context) error {
 func (w *worker) pageOf(messages []store.Outgoing) Page {
 	return Page{
 		Origin: w.origin, Bucket: w.bucket, Epoch: w.epoch, Messages: messages, Round: w.round,
-		Inherited: w.cursor.Ahead < 0 || w.unsure || w.inherits,
+		Inherited: w.cursor.Ahead < 0 || w.hasDoubts(),
 	}
 }
 
@@ -297,9 +297,12 @@ func (w *worker) after(page *store.Page) store.Cursor {
 	return after
 }
 
-// marked adds the sink's mark to the cursor, unless a parked message may have been published.
+// hasDoubts reports whether a parked message may have been published.
+func (w *worker) hasDoubts() bool { return w.unsure || w.inherits }
+
+// marked adds the sink's mark to the cursor, unless it could pass such a message.
 func (w *worker) marked(cursor store.Cursor) store.Cursor {
-	if w.unsure || w.inherits {
+	if w.hasDoubts() {
 		cursor.Ahead = store.UnknownAhead
 	}
 	return w.session.marked(cursor)

@@ -73,4 +73,5 @@ var mendedStories = []string{
 	"checkout c1 declined split; cancel c1; attend all; restore shop",
 	"checkout c1 oversized; restore depot; attend all; cancel c1",
 	"checkout c1 flaky; reconcile payments; send o1; backup depot; back all; checkout c3; lose shop; checkout c4; attend all; send o2; restore shop",
+	"open mall forever; hook h1; kill shop 5; fill notes; sleep 240h; send o4; replay billing",
 }
