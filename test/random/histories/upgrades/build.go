@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 )
 
 // sources are the folders of the worker, which replace those of a commit.
@@ -34,6 +35,9 @@ func compile(ctx context.Context, tree, into string) error {
 	return err
 }
 
+// building lets parallel tests share one build, whose file is named after their process.
+var building sync.Mutex
+
 // build returns the path of the worker with the library of a commit, or of this tree if there is none. A commit never changes, so
 // its worker is kept in the user's cache, for each version of Go and of the worker.
 func build(ctx context.Context, commit, scratch string) (string, error) {
@@ -53,6 +57,8 @@ func build(ctx context.Context, commit, scratch string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	building.Lock()
+	defer building.Unlock()
 	if _, err := os.Stat(kept); err == nil {
 		return kept, nil
 	}
