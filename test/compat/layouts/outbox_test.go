@@ -55,6 +55,11 @@ func (s shop) relay(st transactional, refuses string, want map[string][]string, 
 		listed, err := st.ListParked(s.Context(), 0, 10, false)
 		require.NoError(t, err)
 		require.Len(t, listed, parked)
+		if *stepFlag != "" { // a release that is stopped while it saves its progress publishes that page again; this tree must not
+			state, err := st.State(s.Context())
+			require.NoError(t, err)
+			require.Zero(t, state.Oldest())
+		}
 	})
 	require.Equal(s, want, to.taken)
 }
