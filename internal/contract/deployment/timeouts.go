@@ -74,7 +74,7 @@ func (r *Deployment) lookForTimeouts(ctx context.Context) {
 func (r *Deployment) HasFinished(ctx context.Context, c *Consumer, wait handle.Wait) (finished, known bool) {
 	p, last := &r.positions, c.sighting()
 	if !p.hasLog || last.unkept {
-		return false, c.Gate.IsClosed()
+		return false, c.Gate.IsCatchingUp()
 	}
 	if finished, _ = last.fact.HasFinished(wait.Began, wait.Deadline); finished {
 		return true, true

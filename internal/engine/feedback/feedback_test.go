@@ -105,3 +105,20 @@ func TestPlace_FollowsTheNumbersOfOneSourceAcrossEachByte(t *testing.T) {
 		require.False(t, feedback.SourceOf("orders 1").At(1<<bits).AtOrAfter(before))
 	}
 }
+
+func TestGate_CatchesUpForAsLongAsItWasClosed(t *testing.T) {
+	for paused, catchUp := range map[time.Duration]time.Duration{time.Second: 10 * time.Second, time.Minute: time.Minute, time.Hour: 5 * time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			gate := feedback.NewGate()
+			require.False(t, gate.IsCatchingUp())
+			gate.Set(true)
+			time.Sleep(paused)
+			require.True(t, gate.IsCatchingUp())
+			gate.Set(false)
+			time.Sleep(catchUp - 1)
+			require.True(t, gate.IsCatchingUp())
+			time.Sleep(1)
+			require.False(t, gate.IsCatchingUp())
+		})
+	}
+}

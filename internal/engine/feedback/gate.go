@@ -13,8 +13,9 @@ import (
 type Gate struct{ state atomic.Pointer[gateState] }
 
 type gateState struct {
-	closed time.Time     // zero if it is open
-	over   chan struct{} // closed at the next change
+	closed   time.Time     // zero if it is open
+	caughtUp time.Time     // see [Gate.IsCatchingUp]
+	over     chan struct{} // closed at the next change
 }
 
 // NewGate returns an open gate.
@@ -29,9 +30,11 @@ func (g *Gate) Set(closed bool) (changed bool) {
 	if closed == g.IsClosed() {
 		return false
 	}
-	next := &gateState{over: make(chan struct{})}
+	next, now := &gateState{over: make(chan struct{})}, time.Now()
 	if closed {
-		next.closed = time.Now()
+		next.closed = now
+	} else {
+		next.caughtUp = now.Add(min(max(now.Sub(g.state.Load().closed), leastCatchUp), mostCatchUp))
 	}
 	close(g.state.Swap(next).over)
 	return true
@@ -39,6 +42,19 @@ func (g *Gate) Set(closed bool) (changed bool) {
 
 // IsClosed reports whether no delivery may begin.
 func (g *Gate) IsClosed() bool { return g != nil && !g.state.Load().closed.IsZero() }
+
+// leastCatchUp is more than other processes take to open their gates. mostCatchUp bounds the time after a long pause.
+const leastCatchUp, mostCatchUp = 10 * time.Second, 5 * time.Minute
+
+// IsCatchingUp reports whether the gate is closed, or has been open for less time than it was closed. That stands for the backlog of a
+// pause where the broker does not tell how far a consumer is.
+func (g *Gate) IsCatchingUp() bool {
+	if g == nil {
+		return false
+	}
+	now := g.state.Load()
+	return !now.closed.IsZero() || time.Now().Before(now.caughtUp)
+}
 
 // lastCall is how long a delivery that has passed the gate may take to reach its handler.
 const lastCall = time.Second
