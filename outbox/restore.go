@@ -29,6 +29,9 @@ func (r *Relay) dated(ctx context.Context, messages []store.Outgoing) ([]store.O
 		if at := state.Ageless(one.At.Add(-time.Microsecond)); state.Doubts(at) && restore.DateOf(one.Headers).IsZero() {
 			messages[i].Headers = restore.Dated(maps.Clone(one.Headers), at)
 		}
+		if origin := restore.DateOf(messages[i].Headers); state.Doubts(origin) {
+			r.warnOfLateCopies(ctx, time.Since(origin), "the database was restored")
+		}
 	}
 	return messages, nil
 }
@@ -42,11 +45,11 @@ func (r *Relay) holdsDelayed(ctx context.Context) (bool, error) {
 // lateAfter is less than receivers usually keep their claims.
 const lateAfter = 24 * time.Hour
 
-// warnOfLateCopies is for a page that a former owner may have published. Nothing shows whether it has, once the broker has deleted it.
-func (r *Relay) warnOfLateCopies(ctx context.Context, waited time.Duration) {
+// warnOfLateCopies is for messages that may have been published before. Nothing shows whether they were, once the broker has deleted them.
+func (r *Relay) warnOfLateCopies(ctx context.Context, waited time.Duration, cause string) {
 	if waited > lateAfter && !r.warnedOfCopies.Swap(true) {
-		r.config.Logger.WarnContext(ctx, "outbox: messages have waited for days; if a relay was killed then, it may have published the first of them",
-			"waited", waited.Round(time.Hour), "risk", "a receiver whose retention is shorter handles those again, unless the sink is Kafka's transactional one",
-			"next", "look in the receivers' books for what was published just before the outage")
+		r.config.Logger.WarnContext(ctx, "outbox: messages are published that may have been published days ago", "cause", cause,
+			"waited", waited.Round(time.Hour), "risk", "a receiver whose retention is shorter handles those again",
+			"next", "look in the receivers' books for what was published at that time")
 	}
 }

@@ -1,9 +1,12 @@
 package world
 
 import (
+	"context"
 	"encoding/json"
+	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/headers"
@@ -45,6 +48,19 @@ func (w *world) invoices() map[string]int {
 	return counts
 }
 
+// copyWarnings is a log that only notes when a relay has warned of late copies.
+type copyWarnings struct{ last *atomic.Pointer[time.Time] }
+
+func (copyWarnings) Enabled(_ context.Context, level slog.Level) bool { return level == slog.LevelWarn }
+func (c copyWarnings) WithAttrs([]slog.Attr) slog.Handler             { return c }
+func (c copyWarnings) WithGroup(string) slog.Handler                  { return c }
+func (c copyWarnings) Handle(_ context.Context, record slog.Record) error {
+	if strings.Contains(record.Message, "may have been published days ago") {
+		c.last.Store(&record.Time)
+	}
+	return nil
+}
+
 // checkCopies expects each event once, and returns how often late copies may have repeated each line.
 func (a *audit) checkCopies() (late map[string]int) {
 	late = make(map[string]int)
@@ -65,15 +81,16 @@ func (a *audit) checkCopies() (late map[string]int) {
 					return !before.At.Before(r.backup) && !before.At.After(r.at) && !one.At.Before(r.at)
 				})
 			}
-			isCopy := before.ID == one.ID && before.Metadata[runHeader] == one.Metadata[runHeader]
-			switch {
-			case a.used.lets(restoreRepeats, slices.ContainsFunc(services, isLost)):
-			case a.used.lets(copyOutlasts, isCopy && a.keeps() > 0 && one.At.Sub(before.At) >= a.keeps()):
+			isRepeat := a.used.lets(restoreRepeats, slices.ContainsFunc(services, isLost))
+			isCopy := before.ID == one.ID && (isRepeat || before.Metadata[runHeader] == one.Metadata[runHeader])
+			warned := a.warnedOfCopies.Load()
+			switch isLate := isCopy && a.keeps() > 0 && one.At.Sub(before.At) >= a.keeps(); {
+			case a.used.lets(copyOutlasts, isLate && warned != nil && warned.After(before.At)):
 				for _, effect := range map[string][]string{topicInvoices: {"paying", "charge", feeOf + "charge"}, topicReminders: {"reminding"}, topicNotes: {"noting"}}[topic] {
 					late[lineOf(effect, id)]++
 				}
 			default:
-				a.expect(false, doubled, "an event of "+topic+" is published twice", id)
+				a.expect(isRepeat, doubled, "an event of "+topic+" is published twice", id)
 			}
 		}
 	}

@@ -74,4 +74,7 @@ var mendedStories = []string{
 	"checkout c1 oversized; restore depot; attend all; cancel c1",
 	"checkout c1 flaky; reconcile payments; send o1; backup depot; back all; checkout c3; lose shop; checkout c4; attend all; send o2; restore shop",
 	"open mall forever; hook h1; kill shop 5; fill notes; sleep 240h; send o4; replay billing",
+	"open mall paying reminders payments-apart; send o1; restore payments late; restore shop; attend all; sleep 960h",
+	"open mall fed; reuse o1; retry b1; price v1; pause answering; checkout c1 flaky; pay c1; wait 20m; wait 20m; checkout c2; reconcile payments; price v2 flaky; " +
+		"reconcile payments; pause till; reuse o1; replay billing-2; fill invoices; attend all unsure; resume all; back all; lose depot 10; send o2",
 }

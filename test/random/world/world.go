@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
@@ -39,6 +40,8 @@ type world struct {
 	deaths    chan struct{}
 
 	brokerAway bool
+	// warnedOfCopies is when a relay has last logged that it may publish late copies, or nil.
+	warnedOfCopies atomic.Pointer[time.Time]
 	// resumed has the payments that the operator has let go on after their fee.
 	resumed map[string]bool
 	faults  []fault // that show before the end
@@ -137,9 +140,9 @@ func (w *world) tell(format string, values ...any) {
 
 func (w *world) logger() *slog.Logger {
 	if w.log == nil {
-		return slog.New(slog.DiscardHandler)
+		return slog.New(copyWarnings{&w.warnedOfCopies})
 	}
-	return slog.New(slog.NewTextHandler(w.log, nil))
+	return slog.New(slog.NewMultiHandler(copyWarnings{&w.warnedOfCopies}, slog.NewTextHandler(w.log, nil)))
 }
 
 // pass lets time pass while the processes run. One that dies is started again.
