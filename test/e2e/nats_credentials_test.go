@@ -19,6 +19,7 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/jetstream"
 	"github.com/oncebox/oncebox/store/memory"
+	"github.com/oncebox/oncebox/test/kit/private"
 )
 
 // docsConnect connects as docs/brokers/nats.md says.
@@ -96,7 +97,7 @@ func TestNATS_RelayAndWorkerOutliveAPasswordThatIsChangedOnTheServerFirst(t *tes
 		var wanted, known password
 		wanted.Store("first")
 		known.Store("first")
-		running := startJetStream(t, func(o *server.Options) { o.CustomClientAuthentication = &wanted })
+		running := private.JetStream(t, func(o *server.Options) { o.CustomClientAuthentication = &wanted })
 		conn := docsConnect(t, running.ClientURL(), natsgo.UserInfoHandler(known.login))
 		return outlives(t, conn, func() {
 			wanted.Store("second")
@@ -129,7 +130,7 @@ func TestNATS_RelayAndWorkerOutliveACredentialsFileThatHasExpired(t *testing.T) 
 			require.NoError(t, err)
 			require.NoError(t, resolver.Store(id, encoded))
 		}
-		running := startJetStream(t, func(o *server.Options) {
+		running := private.JetStream(t, func(o *server.Options) {
 			o.TrustedKeys, o.AccountResolver, o.SystemAccount = []string{operatorID}, resolver, systemID
 		})
 		path := filepath.Join(t.TempDir(), "service.creds")

@@ -16,6 +16,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/nats"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store/postgres"
+	"github.com/oncebox/oncebox/test/kit/private"
 )
 
 func TestNATS_LanesKeepOrderPerKeyThroughFailures(t *testing.T) {
@@ -324,7 +325,7 @@ func TestNATS_OrderNeedsTwoMoreRights(t *testing.T) {
 // The test answers in the place of JetStream, with an older level.
 func TestNATS_OrderIsRefusedOnAServerThatCannotReset(t *testing.T) {
 	t.Parallel()
-	running := startJetStream(t, func(o *server.Options) { o.JetStream = false })
+	running := private.JetStream(t, func(o *server.Options) { o.JetStream = false })
 	conn, err := natsgo.Connect(running.ClientURL())
 	require.NoError(t, err)
 	t.Cleanup(conn.Close)

@@ -18,6 +18,7 @@ import (
 	"github.com/oncebox/oncebox/internal/testing/timers"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store/memory"
+	"github.com/oncebox/oncebox/test/kit/private"
 )
 
 // documentedRights are the subjects that docs/brokers/nats.md grants to a relay or a worker.
@@ -42,7 +43,8 @@ func without(subjects []string, one string) []string {
 // startOrders starts a server with these users, beside an owner, who has made stream ORDERS.
 func startOrders(t *testing.T, users ...*server.User) (url string, orders ordersStream) {
 	t.Helper()
-	running := startJetStream(t, func(o *server.Options) { o.Users = append(users, grant("owner", ">")) })
+	users = append(users, grant("owner", ">"))
+	running := private.JetStream(t, func(o *server.Options) { o.Users = users })
 	owner, err := natsgo.Connect(running.ClientURL(), natsgo.UserInfo("owner", "owner"))
 	require.NoError(t, err)
 	t.Cleanup(owner.Close)

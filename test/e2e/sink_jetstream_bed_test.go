@@ -4,15 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
-	"net/url"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/nats-io/nats-server/v2/server"
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
@@ -163,43 +160,4 @@ func commit(t *testing.T, st *memory.Store, messages ...outbox.Message) {
 	require.NoError(t, err)
 	require.NoError(t, outbox.Append(unit.Context(t.Context()), st, messages...))
 	require.NoError(t, unit.Commit(t.Context()))
-}
-
-// startJetStream starts a server of its own that is set up in a special way.
-func startJetStream(t *testing.T, change func(*server.Options)) *server.Server {
-	t.Helper()
-	options := &server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, JetStream: true, StoreDir: t.TempDir(), NoLog: true, NoSigs: true}
-	change(options)
-	running, err := server.NewServer(options)
-	require.NoError(t, err)
-	running.Start()
-	t.Cleanup(func() { running.Shutdown(); running.WaitForShutdown() })
-	require.True(t, running.ReadyForConnections(patience))
-	return running
-}
-
-// startJetStreams starts a cluster of three, and returns the addresses of all.
-func startJetStreams(t *testing.T) string {
-	t.Helper()
-	ports := make([]int, 3)
-	var routes []*url.URL
-	for i := range ports {
-		listener, err := net.Listen("tcp", "127.0.0.1:0") // a server must know the others before they run
-		require.NoError(t, err)
-		ports[i] = listener.Addr().(*net.TCPAddr).Port
-		routes = append(routes, &url.URL{Scheme: "nats-route", Host: listener.Addr().String()})
-		require.NoError(t, listener.Close())
-	}
-	var starting sync.WaitGroup
-	urls := make([]string, len(ports))
-	for i, port := range ports {
-		starting.Go(func() {
-			urls[i] = startJetStream(t, func(o *server.Options) {
-				o.ServerName, o.Routes = fmt.Sprint("s", i), routes
-				o.Cluster = server.ClusterOpts{Name: "c", Host: "127.0.0.1", Port: port}
-			}).ClientURL()
-		})
-	}
-	starting.Wait()
-	return strings.Join(urls, ",")
 }

@@ -1,9 +1,11 @@
 package failover_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
+	"github.com/oncebox/oncebox/test/kit/wire"
 	"github.com/stretchr/testify/require"
 )
 
@@ -12,9 +14,9 @@ import (
 func TestOnce_GoesOnAtTheReplicaWhenThePrimaryFreezes(t *testing.T) {
 	t.Parallel()
 	servers := startPair(t)
-	way := startWire(t, servers.primary)
-	defer way.end() // before the pool closes: pgx gives each connection that hangs 15 s for its end
-	st, _ := open(t, address(way.port, port(t, servers.replica)))
+	way := wire.To(t, fmt.Sprint("127.0.0.1:", port(t, servers.primary)))
+	defer way.End() // before the pool closes: pgx gives each connection that hangs 15 s for its end
+	st, _ := open(t, address(way.Address.Port, port(t, servers.replica)))
 	heard := relay(t, st)
 	orders := deliverTo(t, billing(t, st, new(gate)))
 	before, after := numbered("before", 10), numbered("after", 20)
@@ -22,7 +24,7 @@ func TestOnce_GoesOnAtTheReplicaWhenThePrimaryFreezes(t *testing.T) {
 	require.Eventually(t, func() bool { return heard.has(before...) }, patience, 10*time.Millisecond, "%v, published %v", orders, heard)
 
 	require.NoError(t, servers.primary.CatchUp(t.Context(), servers.replica))
-	way.freeze()
+	way.Freeze()
 	orders.deliver(after...)
 	require.NoError(t, servers.replica.Promote(t.Context()))
 	require.Eventually(t, func() bool { return heard.has(after...) && len(orders.acknowledged()) == len(before)+len(after) },

@@ -1,6 +1,7 @@
 package failover_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/store/postgres"
+	"github.com/oncebox/oncebox/test/kit/wire"
 )
 
 // An old primary that nobody has fenced off comes back, and is the first of the address that writes. All that it
@@ -16,9 +18,9 @@ import (
 func TestOnce_NothingIsWrittenToAnOldPrimaryThatIsBack(t *testing.T) {
 	t.Parallel()
 	servers := startPair(t)
-	way := startWire(t, servers.primary)
-	defer way.end()
-	way.cut.Store(true)
+	way := wire.To(t, fmt.Sprint("127.0.0.1:", port(t, servers.primary)))
+	defer way.End()
+	way.Refuses.Store(true)
 	require.NoError(t, servers.primary.CatchUp(t.Context(), servers.replica))
 	require.NoError(t, servers.replica.Promote(t.Context()))
 	var want []string
@@ -28,18 +30,18 @@ func TestOnce_NothingIsWrittenToAnOldPrimaryThatIsBack(t *testing.T) {
 	}
 	var services []service
 	for name, consume := range map[string]func(*testing.T, *postgres.Store, *gate) message.HandlerFunc{"billing": billing, "payments": payments} {
-		st, pool := open(t, address(way.port, port(t, servers.replica)))
+		st, pool := open(t, address(way.Address.Port, port(t, servers.replica)))
 		one := service{deliverTo(t, consume(t, st, new(gate))), numbered(name, 10)}
 		known := numbered(name+" before", 5)
 		one.deliver(known...)
 		require.Eventually(t, func() bool { return len(one.acknowledged()) == len(known) }, patience, 10*time.Millisecond, "%v", one)
 		want, services = append(append(want, known...), one.orders...), append(services, one)
 		defer pool.Reset()
-		way.cut.Store(false)
+		way.Refuses.Store(false)
 		pool.Reset() // connections don't live for ever
 		one.deliver(one.orders...)
 		require.Eventually(t, func() bool { return strings.Contains(one.String(), "old primary") }, patience, 10*time.Millisecond, "%v", one)
-		way.cut.Store(true)
+		way.Refuses.Store(true)
 	}
 	require.Empty(t, invoices(t, servers.primary))
 	for _, one := range services {
