@@ -84,6 +84,17 @@ func (m *monitor) ofConsumer(name string) func(context.Context, consumer.Event) 
 	})
 }
 
+// ofSagas is ofConsumer for all sagas.
+func (m *monitor) ofSagas() func(context.Context, saga.Event) {
+	return both(m.saga, func(_ context.Context, event saga.Event) {
+		counts := traffic.Counts{Handled: 1}
+		if event.What == "overdue" {
+			counts = traffic.Counts{Failed: 1}
+		}
+		m.traffic.Of(traffic.Saga + event.Saga).Add(counts)
+	})
+}
+
 // ofRelay is ofConsumer for the relay.
 func (m *monitor) ofRelay() func(context.Context, outbox.Event) {
 	tally := m.traffic.Of(traffic.Outbox)

@@ -122,15 +122,21 @@ func (s subscription) Subscribe(ctx context.Context, topic string) (<-chan *mess
 	told.Strict = s.of.contract.Rules() == contract.Strict
 	told.Gate, told.Position = s.of.contract.Gate, s.of.contract.Position
 	told.AtGap = func(ctx context.Context) bool { return s.in.contracts.LookAtGap(ctx, s.of.contract) }
+	if !told.Observes && !s.in.onDemand && !s.of.contract.BehindLoop {
+		told.CanUseStore, told.Logger = engine.CoreOf(s.by).CanUseStore, s.of.contract.Logger
+	}
 	ctx = feedback.WithSubscription(ctx, told)
 	if s.of.dispatcher != nil {
 		ctx = context.WithValue(ctx, payload.Typed{}, true)
 	}
-	return s.in.awaitSubscription(ctx, broker.Subscription{
+	to := broker.Subscription{
 		Group: set.Group, Topic: topic, Batch: set.Batch, Concurrency: set.Concurrency, OrderingKey: set.Defer.OrderingKey, Ordered: s.of.ordered(),
 		Lenient:        s.of.contract.Rules() == contract.Lenient,
 		HandlerTimeout: cmp.Or(set.HandlerTimeout, consumer.DefaultHandlerTimeout), MaxAttempts: cmp.Or(set.MaxAttempts, consumer.DefaultMaxAttempts),
-	})
+	}
+	var messages <-chan *message.Message
+	err := s.in.awaitBroker(ctx, func() (err error) { messages, err = s.in.broker.Subscribe(ctx, to); return err })
+	return messages, err
 }
 
 func (subscription) Close() error { return nil }

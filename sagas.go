@@ -84,7 +84,7 @@ func (c *core) newRunner() (*saga.Runner, error) {
 // runnerOn returns a runner of all sagas. holds is [handle.Links].Holds.
 func (c *core) runnerOn(st saga.Store, holds func(context.Context, handle.Wait) (held, known bool)) (*saga.Runner, error) {
 	config := c.config.Sagas
-	config.Logger, config.OnEvent = cmp.Or(config.Logger, c.config.Logger), both(c.monitor.saga, config.OnEvent)
+	config.Logger, config.OnEvent = cmp.Or(config.Logger, c.config.Logger), both(c.monitor.ofSagas(), config.OnEvent)
 	config.AnswerTopic, config.Tracer = c.answerTopic(), cmp.Or(config.Tracer, c.config.Tracer)
 	runner, err := saga.NewRunner(st, config, c.sagas...)
 	if err == nil {

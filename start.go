@@ -94,9 +94,11 @@ func (r *run) prepareDatabase(ctx context.Context, wired bool) error {
 // checkTopics fits each consumer's retention to its topic.
 func (r *run) checkTopics(ctx context.Context) error {
 	var wrong []error
+	r.began = time.Now() // a migration may have taken long
 	for _, one := range r.wired {
 		if one.topic != "" {
-			wrong = append(wrong, mistake.Within(mistake.Consumer(one.name), r.keepLonger(ctx, &one.settings.Config, one.topic)))
+			err := r.awaitBroker(ctx, func() error { return r.keepLonger(ctx, &one.settings.Config, one.topic) })
+			wrong = append(wrong, mistake.Within(mistake.Consumer(one.name), err))
 		}
 	}
 	return errors.Join(wrong...)

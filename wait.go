@@ -8,9 +8,6 @@ import (
 	"math"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill/message"
-
-	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/reach"
 )
@@ -103,15 +100,15 @@ func (r *run) brokerAnswers(ctx context.Context, timeout time.Duration, hasDatab
 	return nil
 }
 
-// awaitSubscription subscribes as soon as the broker is up. A subscriber of Watermill connects only here.
-func (r *run) awaitSubscription(ctx context.Context, to broker.Subscription) (<-chan *message.Message, error) {
+// awaitBroker repeats ask for as long as its error passes by itself. A subscriber of Watermill connects only when it subscribes.
+func (r *run) awaitBroker(ctx context.Context, ask func() error) error {
 	for {
-		messages, err := r.broker.Subscribe(ctx, to)
+		err := ask()
 		if !reach.IsDown(err) || ctx.Err() != nil {
-			return messages, err
+			return err
 		}
 		if r.leftToWait() <= 0 && !r.hasAlwaysWaited(ctx) {
-			return nil, r.gaveUp(err)
+			return r.gaveUp(err)
 		}
 		r.tellWait(ctx, "broker", err)
 		deadline.Sleep(ctx, askEvery)

@@ -3,6 +3,7 @@ package doctor
 import (
 	"time"
 
+	"github.com/oncebox/oncebox/internal/standing"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store"
@@ -42,6 +43,7 @@ type Facts struct {
 
 	lateEffects []triage.Need
 	pauses      triage.Pauses
+	standings   standing.Facts
 
 	leftOut  []leftOut
 	noServer bool // they are from GatherStore

@@ -87,9 +87,11 @@ func (f *Facts) fromStore(ctx context.Context, st Store) (err error) {
 	if f.lateEffects, err = triage.LateEffectsOf(ctx, found, f.Overview); err != nil {
 		return err
 	}
-	if err = (&triage.Facts{Whole: f.Overview, Reports: f.Reports}).FindStandings(ctx, found); err != nil { // for each Behind
+	stood := triage.Facts{Whole: f.Overview, Reports: f.Reports}
+	if err = stood.FindStandings(ctx, found); err != nil { // it also corrects each Behind
 		return err
 	}
+	f.standings = stood.Standings
 	if f.pauses, err = triage.PausesOf(ctx, found, f.Overview); err != nil {
 		return err
 	}

@@ -59,6 +59,18 @@ func retentionChecks() []check {
 			}
 		}},
 		{Rule{
+			Name: "broker-can-lose", Severity: Risky,
+			Means:  "A service has found a setting by which its broker can drop a message",
+			Hurts:  "After a long outage, many restarts or the loss of a node, messages are gone without a dead letter",
+			Remedy: "Change the topic or queue as line 11 of docs/checklist.md says. On RabbitMQ, also set Subscriber.ManagementURL, and restart the service",
+		}, func(f Facts, find finder) {
+			for _, name := range slices.Sorted(maps.Keys(f.standings)) {
+				for _, risk := range f.standings[name].Risks {
+					find(name, "%s", risk)
+				}
+			}
+		}},
+		{Rule{
 			Name: "retention-below-sender", Severity: Risky,
 			Means:  "A consumer is named after a webhook sender that can resend events after their claims have expired",
 			Hurts:  "An event that is resent manually takes effect twice",

@@ -182,6 +182,23 @@ func TestReady_NotWithoutAStoreAndTellsNothingOfIt(t *testing.T) {
 	})
 }
 
+func TestReady_ListsWhatIsDegradedAndStaysReady(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		st := &strangeStore{Store: memory.New(), state: store.OutboxState{Relays: 1, Dead: 1}}
+		h := open(t, st, health.Config{})
+		status, report := probe(t, h.Ready)
+		require.Equal(t, http.StatusOK, status)
+		require.Len(t, report.Degraded, 1)
+		require.Equal(t, health.OutboxDead, report.Degraded[0].Kind)
+
+		st.state.Dead = 0
+		time.Sleep(30 * time.Second)
+		_, report = probe(t, h.Ready)
+		require.Equal(t, health.Report{Ready: true, Degraded: []health.Trouble{}}, report)
+	})
+}
+
 func TestDetails_NameWhatNeedsAttention(t *testing.T) {
 	t.Parallel()
 	st := &strangeStore{Store: memory.New()}
@@ -221,8 +238,7 @@ func TestDetails_NameWhatNeedsAttention(t *testing.T) {
 	require.Equal(t, []string{"outbox_behind ", "no_relay ", "sagas_parked shipping", "long_transaction "}, kinds())
 	status, report := probe(t, strict.Ready)
 	require.Equal(t, http.StatusServiceUnavailable, status)
-	require.Len(t, report.Degraded, 1)
-	require.Equal(t, health.NoRelay, report.Degraded[0].Kind)
+	require.Len(t, report.Degraded, 4)
 
 	st.state, st.old, st.unresolved = store.OutboxState{Relays: 1, Dead: 1}, 0, 2
 	require.Equal(t, []string{"outbox_dead ", "outcomes_unknown billing", "sagas_parked shipping"}, kinds())

@@ -21,10 +21,12 @@ func (h *Health) Live(w http.ResponseWriter, _ *http.Request) {
 }
 
 // Ready is the readiness handler. It responds with 200 if the store is usable and has no trouble listed in
-// [Config.Unready], and otherwise with 503 and the reasons.
+// [Config.Unready], and otherwise with 503. Its [Report] lists other troubles too, which may be half a minute old.
 func (h *Health) Ready(w http.ResponseWriter, r *http.Request) {
 	report := h.report(r.Context(), len(h.config.Unready) > 0)
-	report.Degraded = slices.DeleteFunc(report.Degraded, func(one Trouble) bool { return !h.unready(one) })
+	if report.Ready && len(h.config.Unready) == 0 {
+		report.Degraded = append(report.Degraded, h.details.glance(r.Context())...)
+	}
 	status := http.StatusOK
 	if !report.Ready {
 		status = http.StatusServiceUnavailable

@@ -48,13 +48,16 @@ func (s *session) ends(ctx context.Context) {
 	}
 }
 
-// watch reports when topics or the database recover.
+// watch reports when topics or the database recover. It ends the session of a relay that is cut off from the broker.
 func (s *session) watch(ctx context.Context) error {
 	for deadline.Sleep(ctx, wellFor/5) {
 		if s.topics.settle() {
 			s.ends(ctx)
 		}
-		s.logWorking(ctx)
+		if s.logWorking(ctx); s.isCutOff(ctx) {
+			s.fail(ctx, -1, false, errCutOff)
+			return errCutOff
+		}
 	}
 	return nil
 }

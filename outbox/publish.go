@@ -76,7 +76,11 @@ func (w *worker) try(ctx context.Context, batch []store.Outgoing, probe bool, st
 		ctx, end = w.lease.untilRelease(ctx)
 		defer end()
 	}
+	w.session.owe()
 	results := w.send(ctx, batch, step)
+	if slices.Contains(results, nil) {
+		w.session.owed.Store(0)
+	}
 	err = checkResults(results, len(batch))
 	if err == nil && probe && results[0] != nil && w.isReleasing() { // neither message nor broker is at fault
 		w.cursor.Ahead = store.UnknownAhead // it may have been published

@@ -40,7 +40,7 @@ type RelayConfig struct {
 	// PageBytes is the size at which a page ends even if it has fewer than PageMessages. With 16
 	// buckets, the relay needs 16 times this much memory, plus the sink's buffers. Defaults to 4 MiB.
 	PageBytes int
-	// LeaseFor is the duration of a bucket's lease, and so how long a crashed relay keeps the bucket. A
+	// LeaseFor is the duration of a bucket's lease, and so how long a relay keeps the bucket if it crashes, or is cut off from the broker. A
 	// page is cancelled when the lease is about to expire. It is renewed three times as often. At least 1 s; defaults
 	// to 15 s, or to PollMax if that is longer.
 	LeaseFor time.Duration
@@ -201,8 +201,12 @@ func (r *Relay) run(ctx context.Context, by *curfew) error {
 		if errors.Is(err, store.ErrRestored) || errors.Is(err, ErrClosed) {
 			return fmt.Errorf("relay: %w", err)
 		}
-		r.tell(ctx, Event{Kind: EventFailed, Bucket: -1, Err: err})
-		r.logFailed(ctx, &to.voice.database, err)
+		if errors.Is(err, errCutOff) {
+			r.standBy(ctx)
+		} else {
+			r.tell(ctx, Event{Kind: EventFailed, Bucket: -1, Err: err})
+			r.logFailed(ctx, &to.voice.database, err)
+		}
 		if time.Since(began) > longestRest {
 			rest.Reset()
 		}

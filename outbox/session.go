@@ -51,6 +51,7 @@ type session struct {
 	due       chan struct{} // delayed messages are due
 	reshared  chan struct{} // another relay has come or gone
 	untidy    atomic.Bool   // a poll asks for tidying
+	owed      atomic.Int64  // since when the broker owes a confirmation, in nanoseconds after began; 0 if it owes none
 
 	joint joint
 

@@ -177,6 +177,7 @@ func (w *worker) resume(ctx context.Context, quiet time.Duration) error {
 		}
 		w.session.abandon(probe) // it proves nothing for messages
 		works := w.session.outage.successes()
+		w.session.owe()
 		err = begin(ctx, Takeover{
 			Origin: w.origin, Bucket: w.bucket, Epoch: w.epoch, Mark: w.cursor.Mark, SavedAgo: w.took.SavedAgo + time.Since(w.at),
 			Quiet: quiet,

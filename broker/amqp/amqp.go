@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -70,6 +71,7 @@ type connection struct {
 	ownRoute bool
 
 	warnedOfHeader atomic.Bool
+	risks          sync.Map // a feedback.Subscription.Risk for each queue
 }
 
 // codesDown are those of a connection that is cut as it opens, or whose virtual host has not started.
@@ -118,10 +120,20 @@ func (c *connection) Standing(ctx context.Context, group, topic string, _ horizo
 	}()
 	select {
 	case err := <-asked:
-		return horizon.Standing{Unread: new(int64(queue.Messages)), Rough: true, Members: &queue.Consumers, Backlog: c.Backlog(ctx, topic)}, err
+		found := horizon.Standing{Unread: new(int64(queue.Messages)), Rough: true, Members: &queue.Consumers, Backlog: c.Backlog(ctx, topic)}
+		if risk := c.riskOf(group).Load(); risk != nil && *risk != "" {
+			found.Risks = []string{*risk}
+		}
+		return found, err
 	case <-ctx.Done():
 		return horizon.Standing{}, ctx.Err()
 	}
+}
+
+func (c *connection) riskOf(queue string) *atomic.Pointer[string] {
+	found, _ := c.risks.LoadOrStore(queue, new(atomic.Pointer[string]))
+	risk, _ := found.(*atomic.Pointer[string])
+	return risk
 }
 
 func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-chan *message.Message, error) {
@@ -142,7 +154,9 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 		c.warnOfNoExchange(ctx, to)
 		ctx = context.WithValue(ctx, reach.Exchange{}, to.Topic)
 	}
-	return c.readers.Subscribe(ctx, sub, to.Group)
+	told := feedback.SubscriptionOf(ctx)
+	told.Risk = c.riskOf(to.Group)
+	return c.readers.Subscribe(feedback.WithSubscription(ctx, told), sub, to.Group)
 }
 
 // warnOfNoExchange refuses nothing, since producers may send straight to the queue.

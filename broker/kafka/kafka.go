@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/broker/internal/topics"
@@ -33,7 +34,7 @@ import (
 type Broker struct {
 	// Addresses are the seed brokers, each as host:port, separated by commas. Required.
 	Addresses string
-	// Options apply to every client, such as for TLS and SASL. Optional.
+	// Options apply to every client, such as for TLS and SASL. DialTimeout and RequestTimeoutOverhead default to 5 s here. Optional.
 	Options []kgo.Opt
 	// Create creates missing topics, with the cluster's default partitions, replicas and retention.
 	Create bool
@@ -55,6 +56,8 @@ func (b Broker) Connect(ctx context.Context, service broker.Service) (broker.Con
 	case b.Sink.Topic != nil:
 		return nil, errors.New("Sink.Topic: a service reads and publishes a topic under one name, or redriven messages would not return")
 	}
+	// A request has 10 s of its own at most, so a dead connection is given up within 15 s.
+	b.Options = append([]kgo.Opt{kgo.DialTimeout(5 * time.Second), kgo.RequestTimeoutOverhead(5 * time.Second)}, b.Options...)
 	client, err := kgo.NewClient(append(slices.Clone(b.Options), kgo.SeedBrokers(seeds...))...)
 	if err != nil {
 		return nil, errors.New("Addresses or Options: invalid; an address is like localhost:9092") // the cause may show a password
@@ -123,7 +126,7 @@ func (c *connection) Horizon(ctx context.Context, topic string) (time.Duration, 
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition) && c.config.Create:
 		return defaultHorizon, nil
-	case errors.Is(err, kerr.UnknownTopicOrPartition):
+	case errors.Is(err, kerr.UnknownTopicOrPartition) && !c.anyKnows(ctx, topic):
 		return 0, fmt.Errorf("it does not exist: create it, or %w", reach.ErrNoTopic)
 	case isPassing(err):
 		return 0, fmt.Errorf("read its retention: %w", reach.Down(err))
@@ -131,6 +134,16 @@ func (c *connection) Horizon(ctx context.Context, topic string) (time.Duration, 
 		return 0, fmt.Errorf("read its retention, which needs the permission DescribeConfigs: %w", err)
 	}
 	return horizon.OfKafka(settings)
+}
+
+// anyKnows asks each broker for a topic, since they learn of a new one at different times.
+func (c *connection) anyKnows(ctx context.Context, topic string) bool {
+	request := kmsg.NewPtrMetadataRequest()
+	request.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
+	return slices.ContainsFunc(c.client.DiscoveredBrokers(), func(one *kgo.Broker) bool {
+		answer, err := request.RequestWith(ctx, one)
+		return err == nil && len(answer.Topics) == 1 && answer.Topics[0].ErrorCode != kerr.UnknownTopicOrPartition.Code
+	})
 }
 
 func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-chan *message.Message, error) {

@@ -48,6 +48,12 @@ func (c *connection) findStanding(ctx context.Context, group, topic string, last
 	}
 	settings, err := c.settingsOf(ctx, topic)
 	found.Backlog, found.Members, found.Unread = backlogOf(settings, err), c.membersOf(ctx, group), new(int64)
+	switch replicas := about.Partitions.NumReplicas(); {
+	case replicas == 1 && len(c.client.DiscoveredBrokers()) > 1:
+		found.Risks = []string{"its topic has one replica in a cluster"}
+	case replicas > 2 && settings["min.insync.replicas"] == "1":
+		found.Risks = []string{"its topic has min.insync.replicas=1, so a confirmed message may be on one broker only"}
+	}
 	mostBytes, _ := strconv.ParseFloat(settings["retention.bytes"], 64)
 	var gaps []string
 	dated := true

@@ -33,10 +33,11 @@ type Broker struct {
 	// URL is the server's address, or several separated by commas. Required unless JetStream is set.
 	URL string
 	// Options are those of the connection, such as credentials and TLS. It always reconnects without limit, and buffers
-	// nothing meanwhile. Optional.
+	// nothing meanwhile. PingInterval defaults to 5 s here. Optional.
 	Options []natsgo.Option
 	// JetStream is the program's own client, in place of URL and Options. It may be of another domain, or have an API prefix. The service
-	// leaves its connection open. Connect with MaxReconnects(-1), IgnoreAuthErrorAbort() and ReconnectBufSize(-1). Optional.
+	// leaves its connection open. Connect with MaxReconnects(-1), IgnoreAuthErrorAbort(), ReconnectBufSize(-1) and
+	// PingInterval(5*time.Second). Optional.
 	JetStream jetstream.JetStream
 	// Create creates a stream for each subject that has none: on disk, with one replica, keeping messages for 7 days.
 	Create bool
@@ -56,7 +57,7 @@ func (b Broker) Connect(_ context.Context, service broker.Service) (broker.Conne
 	case b.Sink.Subject != nil:
 		return nil, errors.New("Sink.Subject: a service reads and publishes a topic under one name, or redriven messages would not return")
 	}
-	js, err := b.client()
+	js, err := b.client(&link{logger: service.Logger})
 	if err != nil {
 		return nil, err
 	}
@@ -70,11 +71,11 @@ func (b Broker) Connect(_ context.Context, service broker.Service) (broker.Conne
 	return c, nil
 }
 
-func (b Broker) client() (jetstream.JetStream, error) {
+func (b Broker) client(watch *link) (jetstream.JetStream, error) {
 	if b.JetStream != nil {
 		return b.JetStream, nil
 	}
-	conn, err := natsgo.Connect(b.URL, append(slices.Clone(b.Options), natsgo.ReconnectBufSize(-1), natsgo.MaxReconnects(-1), natsgo.IgnoreAuthErrorAbort())...)
+	conn, err := natsgo.Connect(b.URL, append(slices.Concat(watch.options(), b.Options), natsgo.ReconnectBufSize(-1), natsgo.MaxReconnects(-1), natsgo.IgnoreAuthErrorAbort())...)
 	if _, quotes := errors.AsType[*url.Error](err); quotes {
 		return nil, errors.New("URL: can't be parsed; percent-encode special characters in a password")
 	} else if errors.Is(err, natsgo.ErrNoServers) {
@@ -82,7 +83,8 @@ func (b Broker) client() (jetstream.JetStream, error) {
 	} else if err != nil {
 		return nil, fmt.Errorf("reach NATS: %w", err)
 	}
-	js, err := jetstream.New(conn)
+	watch.connected(conn)
+	js, err := jetstream.New(conn, watch.trace())
 	if err != nil {
 		conn.Close()
 		return nil, fmt.Errorf("reach JetStream: %w", err)
@@ -136,7 +138,9 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 		}
 	}
 	sub, err := c.newSubscriber(ctx, config, to, pinned)
-	if err != nil {
+	if errors.Is(err, errNoLeader) {
+		return nil, reach.Down(err)
+	} else if err != nil {
 		return nil, err
 	}
 	return c.readers.Subscribe(ctx, sub, cmp.Or(config.FilterSubject, config.Stream))

@@ -35,6 +35,7 @@ func (c *connection) Standing(ctx context.Context, group, topic string, last hor
 		return found, fmt.Errorf("look up its durable: %w", err)
 	}
 	found.Backlog, found.Mark = backlogOf(about.Config), horizon.Mark{Topic: about.Created.UTC().Format(time.RFC3339Nano), Acks: number(durable.AckFloor.Consumer)}
+	found.Risks = c.risksOf(about.Config, durable.Config)
 	remade := isRemade(last, about)
 	if remade {
 		last = horizon.Mark{}
@@ -57,6 +58,19 @@ func (c *connection) Standing(ctx context.Context, group, topic string, last hor
 	found.Gap = gapBetween(last, found, about, number(durable.AckFloor.Stream)+1, isOnly(about.Config, topic))
 	found.Gap.Remade = remade
 	return found, nil
+}
+
+func (c *connection) risksOf(stream jetstream.StreamConfig, durable jetstream.ConsumerConfig) (risks []string) {
+	if stream.Replicas < 2 && c.js.Conn().ConnectedClusterName() != "" {
+		risks = append(risks, "its stream has one replica in a cluster")
+	}
+	if stream.Discard == jetstream.DiscardOld && (stream.MaxMsgs > 0 || stream.MaxBytes > 0) {
+		risks = append(risks, "its stream has a limit of size, at which Discard: old drops unread messages")
+	}
+	if durable.MaxDeliver > 0 {
+		risks = append(risks, fmt.Sprintf("its durable drops a message after MaxDeliver, %d deliveries", durable.MaxDeliver))
+	}
+	return risks
 }
 
 // isRemade reports whether a stream is another than that of a mark. One that was restored or moved may have a new time of creation too,

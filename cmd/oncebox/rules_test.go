@@ -21,6 +21,8 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/console"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/destination"
 	"github.com/oncebox/oncebox/internal/money/reconciled"
 	"github.com/oncebox/oncebox/internal/restore/whole"
@@ -28,6 +30,7 @@ import (
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/internal/standing"
 	"github.com/oncebox/oncebox/internal/testing/brokenshop"
+	"github.com/oncebox/oncebox/internal/traffic"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/metrics"
 	"github.com/oncebox/oncebox/saga"
@@ -152,6 +155,24 @@ func (b *bed) causesInConsumers() []cause {
 		}, nil},
 		{triage.LongDeferred, b.sql(`UPDATE oncebox.inbox_deferred SET due = due + interval '1 hour', at = at - interval '2 hours'`), nil},
 		{triage.Braking, func() { b.report("accounts", time.Time{}, store.Settings{Braking: true}) }, nil},
+		{triage.NoProcess, func() {
+			var signed contract.Contract
+			own := signed.Sign(contract.Terms{Topic: "orders", Group: "dunning"})
+			own.Pauses = true
+			own.See(time.Now().Add(-6 * time.Hour))
+			require.NoError(b.t, note.Name[contract.Contract]("dunning").Save(b.t.Context(), b.Store, signed, 0))
+		}, nil},
+		{triage.CutOff, func() {
+			silent := standing.Reader{ID: "a", Host: "shop-1", Seen: time.Now().Add(-2 * time.Minute), Began: time.Now().Add(-time.Hour)}
+			require.NoError(b.t, standing.Of("packing").Save(b.t.Context(), b.Store, standing.Fact{Readers: []standing.Reader{silent}}, 0))
+		}, nil},
+		{triage.RisingTimeouts, func() {
+			counter := traffic.NewCounter()
+			counter.Of(traffic.Saga + "checkout").Add(traffic.Counts{Handled: 10, Failed: 3})
+			stopped, stop := context.WithCancel(b.t.Context())
+			stop()
+			counter.Keep(stopped, roles.Of(b.Store), slog.Default())
+		}, nil},
 		{triage.Lagging, func() { b.report("archive", time.Now().Add(-time.Hour), store.Settings{}) }, nil},
 		{triage.ParkedSagas, func() { b.openSaga("checkout", store.SagaStuck) }, nil},
 		{triage.OverdueSagas, func() {

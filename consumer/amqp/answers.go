@@ -3,6 +3,7 @@ package amqp
 import (
 	"container/list"
 	"sync"
+	"time"
 )
 
 // answers tracks the ack or nack that a channel owes the server for each message.
@@ -67,6 +68,25 @@ func (a *answers) oldest() *arrival {
 		return one
 	}
 	return nil
+}
+
+// hasScarce reports whether the end of the session would cost a message one of its last returns, and it can still be kept.
+func (a *answers) hasScarce() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for next := a.owed.Front(); next != nil; next = next.Next() {
+		if one, _ := next.Value.(*arrival); one.scarce && time.Now().Before(one.keepUntil) {
+			return true
+		}
+	}
+	return false
+}
+
+// unbegin lets a nacked message wait for a handler again.
+func (a *answers) unbegin(one *arrival) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	one.begun, one.Redelivered = false, true
 }
 
 // begin sends the queued acks, and reports whether the message is still held and may go to its handler. It requeues

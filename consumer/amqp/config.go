@@ -95,6 +95,8 @@ type Config struct {
 
 	// limit is the queue's delivery limit, or 0 if that is unknown.
 	limit int
+	// risk says how the queue can lose a message, or is empty.
+	risk string
 }
 
 func (c Config) withDefaults() Config {

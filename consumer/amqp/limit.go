@@ -11,6 +11,8 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill"
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/oncebox/oncebox/consumer/internal/subscription"
 )
 
 const (
@@ -18,6 +20,8 @@ const (
 	newDefaultLimit = 20
 	firstWithLimit  = 4
 	unlimited       = -1
+	// lowLimit stands in for one that is unknown.
+	lowLimit = 4
 )
 
 var (
@@ -33,6 +37,7 @@ func (c Config) checkQueue(server string) (Config, error) {
 	if c.ManagementURL == "" {
 		if major(server) >= firstWithLimit && !c.Make { // Make creates the queue without a limit
 			c.Logger.Info("Quorum queues of this server give a message up after 20 returns by default; set ManagementURL to have the queue's limit checked", nil)
+			c.risk = "a quorum queue of this server drops a message after 20 returns by default, and without Subscriber.ManagementURL its limit can't be seen"
 		}
 		if c.Make {
 			c.limit = unlimited
@@ -45,7 +50,13 @@ func (c Config) checkQueue(server string) (Config, error) {
 	if err != nil {
 		return c, fmt.Errorf("ask the management API: %w", err)
 	}
-	c.limit = described.limit(server)
+	if c.limit = described.limit(server); c.limit != unlimited {
+		c.risk = fmt.Sprintf("after %d returns of a message, its queue %s", c.limit, described.fate())
+	} else if described.dropsOldest() {
+		c.risk = "its queue has a length limit, at which the broker takes the oldest message and " + described.fate()
+	} else if described.Type == "classic" {
+		c.risk = "its queue is a classic one, which has no replicas"
+	}
 	if limit := c.limit; limit > c.MaxAttempts && c.OrderingKey != nil {
 		c.Logger.Info("Queue has a delivery limit: every shutdown, and every wait in a lane of half of AckTimeout, counts against it for all unfinished messages",
 			watermill.LogFields{"queue": c.Queue, "limit": limit})
@@ -68,11 +79,19 @@ func (c Config) checkQueue(server string) (Config, error) {
 	return c, described.checkOrder()
 }
 
+// returnsOf returns how many returns of a message its queue has counted. A producer may have passed the header on.
+func returnsOf(delivery amqp.Delivery) int {
+	if returns, _ := delivery.Headers["x-delivery-count"].(int64); delivery.Redelivered {
+		return int(returns)
+	}
+	return 0
+}
+
 // warnOfLimit logs a message that has used up half of the queue's delivery limit, or of the default if that is unknown
 // and Make has not created the queue. Only a quorum queue counts returns.
 func (r *reader) warnOfLimit(one *arrival) {
-	returns, _ := one.Headers["x-delivery-count"].(int64)
-	if limit := cmp.Or(r.config.limit, newDefaultLimit); !one.Redelivered || limit < 0 || 2*int(returns) < limit {
+	returns := returnsOf(one.Delivery)
+	if !subscription.IsScarce(returns, cmp.Or(r.config.limit, newDefaultLimit)) {
 		return
 	}
 	fields := watermill.LogFields{"returns": returns, "limit": r.config.limit}

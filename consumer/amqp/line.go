@@ -7,6 +7,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/internal/flow"
+	"github.com/oncebox/oncebox/consumer/internal/subscription"
 )
 
 // arrival is a prefetched message. Its AckTimeout starts when the server sends it, not when its handler starts.
@@ -16,6 +18,11 @@ type arrival struct {
 	turnBy time.Time
 	// answerBy is when a nacked message is put back, whatever its delay.
 	answerBy time.Time
+
+	// scarce means that the queue may drop it after a few more returns; keepUntil limits how long that keeps a subscription open.
+	scarce    bool
+	keepUntil time.Time
+	note      *flow.Note // of its last delivery, or nil
 
 	place *list.Element // in answers.owed; nil once the ack or nack is sent
 	begun bool          // passed to its handler
@@ -31,7 +38,14 @@ func (c *Config) arrived(delivery amqp.Delivery) *arrival {
 	if c.Batch > 1 {
 		turn -= min(consumer.LongestBatch, c.AckTimeout/10)
 	}
-	return &arrival{Delivery: delivery, turnBy: now.Add(turn), answerBy: now.Add(c.AckTimeout / 10 * 9)}
+	limit := lowLimit // Make says nothing about a queue that exists, or about policies
+	if c.ManagementURL != "" {
+		limit = c.limit
+	}
+	return &arrival{
+		Delivery: delivery, turnBy: now.Add(turn), answerBy: now.Add(c.AckTimeout / 10 * 9),
+		scarce: subscription.IsScarce(returnsOf(delivery), limit), keepUntil: now.Add(c.AckTimeout / 3),
+	}
 }
 
 func (a *arrival) isOverdue() bool { return !time.Now().Before(a.turnBy) }

@@ -63,6 +63,7 @@ func (r *reader) run(ctx, stopping, patience context.Context, current *session) 
 	for {
 		if current != nil {
 			began := time.Now()
+			r.output.StayWhile(current.answers.hasScarce)
 			serve(ctx, stopping, patience, current)
 			if time.Since(began) > longestRest {
 				rest.Reset()
@@ -89,7 +90,8 @@ func (r *reader) serve(ctx, stopping, patience context.Context, current *session
 	})
 	reading, end := context.WithCancel(patience)
 	defer end()
-	handover := r.handover(reading, current)
+	kept := make(chan *arrival)
+	handover := r.handover(reading, current, kept)
 	most := handover.Room
 	if r.config.Concurrency == 1 { // no other worker could take them meanwhile
 		most = handover.Ahead
@@ -113,6 +115,9 @@ func (r *reader) serve(ctx, stopping, patience context.Context, current *session
 				return
 			}
 			waiting = append(waiting, current.answers.owe(r.config.arrived(delivery)))
+		case one := <-kept:
+			current.answers.unbegin(one)
+			waiting = append(waiting, one)
 		case slots <- struct{}{}:
 			some := waiting.take(most())
 			current.busy.Go(func() {
@@ -164,15 +169,17 @@ func (r *reader) message(ctx context.Context, one *arrival) *message.Message {
 	}
 	made.SetContext(headers.WithWire(ctx, made, wireOf(one.Delivery)))
 	consumer.WithStamp(made, one.Timestamp, "amqp")
-	flow.NoteOf(made).Again = one.Redelivered
+	one.note = flow.NoteOf(made)
+	one.note.Again = one.Redelivered
 	return made
 }
 
 func everyone(*arrival) bool { return true }
 
 // handover passes a session's messages to the handler and sends the outcomes to the server. Messages are requeued
-// when reading ends at the latest. During shutdown they wait until then, or they would be redelivered here.
-func (r *reader) handover(reading context.Context, from *session) *subscription.Handover[*arrival] {
+// when reading ends at the latest. During shutdown they wait until then, or they would be redelivered here. Those that
+// must not be returned go to kept after their delay.
+func (r *reader) handover(reading context.Context, from *session, kept chan<- *arrival) *subscription.Handover[*arrival] {
 	return &subscription.Handover[*arrival]{
 		Output: r.output, Log: r.log, Batch: r.config.Batch, NackDelay: r.config.NackDelay, Brake: r.output.Brake(),
 		Message: func(ctx context.Context, one *arrival) *message.Message {
@@ -188,8 +195,15 @@ func (r *reader) handover(reading context.Context, from *session) *subscription.
 					from.answers.send()
 				}
 			case subscription.Nacked:
+				keeps := r.output.Keeps(one.note, one.scarce && r.config.limit != unlimited)
 				from.busy.Go(func() {
-					deadline.Sleep(reading, min(away, time.Until(one.answerBy)))
+					if deadline.Sleep(reading, min(away, time.Until(one.answerBy))) && keeps && !one.isOverdue() {
+						select {
+						case kept <- one:
+							return
+						case <-reading.Done():
+						}
+					}
 					from.answers.requeue(one)
 				})
 			case subscription.Unseen:

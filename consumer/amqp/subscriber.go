@@ -10,6 +10,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 )
 
 // ErrClosed is returned by Subscribe after Close.
@@ -81,6 +82,9 @@ func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 			if config, err = vet(ctx, config); err != nil {
 				return nil, err
 			}
+		}
+		if risk := feedback.SubscriptionOf(ctx).Risk; risk != nil {
+			risk.Store(&config.risk)
 		}
 		config.warnIfUnbound(ctx, exchange)
 		first, err := open(ctx, config, (*session).consume)

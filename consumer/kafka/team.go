@@ -275,7 +275,7 @@ func (t *team) lost(_ context.Context, _ *kgo.Client, partitions map[string][]in
 		one.lose()
 	}
 	if gone := partitions[t.topic]; len(gone) > 0 {
-		t.log.Warn("This process was silent or cut off for too long, and has lost its partitions; their last records come back",
+		t.log.Warn("This process has lost its partitions, since it and the group's coordinator have not heard each other in time; their last records come back",
 			watermill.LogFields{"partitions": slices.Sorted(slices.Values(gone))})
 	}
 }

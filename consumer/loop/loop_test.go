@@ -117,17 +117,23 @@ func TestDeliver_WaitsDuringAPauseAndACallThatGivesUpKeepsItsPlace(t *testing.T)
 	})
 }
 
-func TestDeliver_AHandlerThatHangsIsLoggedAndItsMessageIsNotAcked(t *testing.T) {
+func TestDeliver_AHandlerThatHangsIsLoggedAndItsMessageIsDeferred(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(t *testing.T, b *bed) {
 		release := make(chan struct{})
-		b.start(b.service("billing", func(context.Context, string) error { <-release; return nil }))
+		b.start(b.service("billing", func(ctx context.Context, id string) error {
+			if <-release; ctx.Err() != nil {
+				return ctx.Err()
+			}
+			return b.bill(id)
+		}))
 		result := b.call(t.Context(), "billing", order("o1", ""))
 		time.Sleep(3 * consumer.DefaultHandlerTimeout)
 		require.Contains(t, b.logged(), "Handler hangs")
-		require.Empty(t, result)
+		require.NoError(t, <-result, "the loop goes on with other keys")
 		close(release)
-		require.NoError(t, <-result)
+		time.Sleep(time.Hour)
+		require.Equal(t, []string{"o1"}, b.bills())
 	})
 }
 

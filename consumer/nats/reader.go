@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -72,6 +73,7 @@ func (r *reader) share(ctx, stopping, patience context.Context) {
 	if r.config.MaxDeliver == Unlimited {
 		ctx = consumer.WithFreeNacks(ctx)
 	}
+	r.output.StayWhile(func() bool { return slices.ContainsFunc(r.workers, (*worker).hasScarce) })
 	for _, one := range r.workers {
 		workers.Go(func() { one.work(ctx, stopping, patience) })
 	}
@@ -82,7 +84,7 @@ func (r *reader) share(ctx, stopping, patience context.Context) {
 
 // beat periodically reports the workers' messages as in progress.
 func (r *reader) beat(working context.Context) {
-	quick := r.config.Batch == 1 && r.config.HandlerTimeout < r.config.AckWait // nothing waits, except in a pause
+	quick := r.config.Batch == 1 && r.config.HandlerTimeout < r.config.AckWait && r.config.MaxDeliver == Unlimited // nothing waits, except in a pause
 	for deadline.Sleep(working, r.config.AckWait/3) {
 		if quick && !r.output.Gate().IsClosed() {
 			continue

@@ -22,6 +22,8 @@ const (
 	openTimeout = 10 * time.Second
 	// flushTimeout bounds how long Close waits for the last nacks to leave.
 	flushTimeout = 5 * time.Second
+	// pingEvery lets the client give up a dead connection within 15 s.
+	pingEvery = 5 * time.Second
 	// askAgain is the pause after a failed request, as to a server that has just started.
 	askAgain = 100 * time.Millisecond
 )
@@ -59,7 +61,7 @@ func NewSubscriber(config Config) (*Subscriber, error) {
 		var err error
 		// By default the client closes the connection permanently after 60 tries, or when a server refuses it twice:
 		// a password may be changed there first.
-		if conn, err = nats.Connect(config.URL, nats.MaxReconnects(-1), nats.IgnoreAuthErrorAbort(), nats.ErrorHandler(refusals(log))); err != nil {
+		if conn, err = nats.Connect(config.URL, nats.MaxReconnects(-1), nats.IgnoreAuthErrorAbort(), nats.PingInterval(pingEvery), nats.ErrorHandler(refusals(log))); err != nil {
 			return nil, fmt.Errorf("connect: %w", err)
 		}
 	}

@@ -3,6 +3,7 @@ package nats
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 	"github.com/oncebox/oncebox/internal/deadline"
 )
@@ -28,6 +30,10 @@ type worker struct {
 	connected uint64    // the connection on which its messages have come
 	pending   uint64    // the server's backlog after the last delivered message
 	untold    *nats.Msg // the last acked message, if the server has not confirmed the ack
+	// notes are those of the open messages, or nil without a MaxDeliver.
+	notes map[*nats.Msg]*flow.Note
+	// keptFor is the delay of a nacked message that stays first in open, since MaxDeliver would count its return. Otherwise it is 0.
+	keptFor time.Duration
 
 	// mu is held while open messages are reported as in progress: a report after a nack would cancel its delay.
 	mu     sync.Mutex
@@ -93,7 +99,30 @@ func (w *worker) deliver(ctx, stopping, patience context.Context, all []*nats.Ms
 	w.mu.Lock()
 	w.open, w.handed, w.since = all, 0, time.Now()
 	w.mu.Unlock()
-	w.Deliver(ctx, stopping, patience, all)
+	if w.config.MaxDeliver != Unlimited {
+		w.notes = make(map[*nats.Msg]*flow.Note, len(all))
+	}
+	for len(all) > 0 {
+		if w.Deliver(ctx, stopping, patience, all); w.keptFor == 0 {
+			return
+		}
+		deadline.Sleep(stopping, w.keptFor)
+		w.mu.Lock()
+		all, w.keptFor = w.open, 0
+		w.mu.Unlock()
+	}
+}
+
+// isScarce reports whether a message has used up half of MaxDeliver.
+func (w *worker) isScarce(msg *nats.Msg) bool {
+	at, err := msg.Metadata()
+	return err == nil && subscription.IsScarce(int(min(at.NumDelivered, math.MaxInt32)), w.config.MaxDeliver)
+}
+
+func (w *worker) hasScarce() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.ContainsFunc(w.open, w.isScarce)
 }
 
 // message converts msg for the handler, which gets it alone or in a batch with earlier ones. It returns nil if msg
@@ -109,6 +138,9 @@ func (w *worker) message(ctx context.Context, msg *nats.Msg) *message.Message {
 	}
 	w.pending = at.NumPending
 	prepare(ctx, made, msg, at)
+	if w.notes != nil {
+		w.notes[msg] = flow.NoteOf(made)
+	}
 	return made
 }
 
@@ -130,6 +162,11 @@ func (w *worker) hand(msg *nats.Msg) bool {
 func (w *worker) settle(msg *nats.Msg, became subscription.Outcome, away time.Duration) (goOn bool) {
 	w.mu.Lock()
 	if len(w.open) == 0 { // it was handed back
+		w.mu.Unlock()
+		return false
+	}
+	if became == subscription.Nacked && w.notes != nil && w.output.Keeps(w.notes[msg], w.isScarce(msg)) {
+		w.keptFor = max(away, askAgain)
 		w.mu.Unlock()
 		return false
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
+	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/outbox"
 )
@@ -36,7 +37,11 @@ type backlog struct {
 	mu      sync.Mutex // guards the rest
 	waiting []chain
 	workers int
+	kept    int // chains that wait for their retry in this process
 }
+
+// mostKept is how many chains may be kept before no more are received.
+const mostKept = 100
 
 func (r *reader) newBacklog(ctx, stopping, patience context.Context) *backlog {
 	return &backlog{reader: r, receipts: r.newReceipts(), ctx: ctx, stopping: stopping, patience: patience, shrunk: make(chan struct{}, 1)}
@@ -61,6 +66,9 @@ func (b *backlog) put(received []*receipt) {
 func (b *backlog) room() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if b.kept >= mostKept {
+		return 0
+	}
 	room := (2*b.config.Concurrency - b.workers) * b.config.Batch
 	for _, one := range b.waiting {
 		room -= min(len(one), b.config.Batch)
@@ -126,7 +134,11 @@ func (j *job) message(ctx context.Context, one *receipt) *message.Message {
 // settle takes the outcome of the job's first message. Unless that is an ack, the rest of its chain goes back with it.
 func (j *job) settle(one *receipt, became subscription.Outcome, away time.Duration) (goOn bool) {
 	if became != subscription.Acked {
-		j.receipts.giveBack(j.chains[0], away, j.isBlameless(one, became))
+		if became == subscription.Nacked && j.deadline.IsZero() && j.output.Keeps(one.note, j.isScarce(one)) && time.Since(one.asked)+away < longestHidden/2 {
+			j.keep(j.chains[0], away)
+		} else {
+			j.receipts.giveBack(j.chains[0], away, j.isBlameless(one, became))
+		}
 		j.chains = j.chains[1:]
 		return false
 	}
@@ -135,6 +147,20 @@ func (j *job) settle(one *receipt, became subscription.Outcome, away time.Durati
 		j.chains = j.chains[1:]
 	}
 	return true
+}
+
+// keep delivers a chain again after a delay, which costs it no receive.
+func (b *backlog) keep(some chain, delay time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.kept++
+	b.working.Go(func() {
+		deadline.Sleep(b.stopping, min(delay, b.queue.timeLeft(some[0])/2))
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.kept, b.waiting = b.kept-1, append(b.waiting, some)
+		b.dispatch()
+	})
 }
 
 // isBlameless reports whether a message goes back without a counted attempt, and may do so again and again. A process stops only once.

@@ -107,6 +107,9 @@ func (c *connection) Standing(ctx context.Context, _, topic string, _ horizon.Ma
 		return found, fmt.Errorf("count the queue's messages: %w", err)
 	}
 	found.Rough, found.Backlog.Keeps = true, cmp.Or(time.Duration(number(said.Attributes["MessageRetentionPeriod"]))*time.Second, q.retention)
+	if q.mostReceives > 0 && q.outlasts() < min(q.retention, 24*time.Hour) {
+		found.Risks = []string{fmt.Sprintf("the redrive policy of its queue takes a message away after %d receives", q.mostReceives)}
+	}
 	if visible, has := said.Attributes["ApproximateNumberOfMessages"]; has {
 		found.Unread = new(int64(number(visible) + number(said.Attributes["ApproximateNumberOfMessagesNotVisible"])))
 	}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
+
+	"github.com/oncebox/oncebox/consumer/internal/subscription"
 )
 
 // A message has two budgets at SQS. After maxReceiveCount receives it goes to the queue's own dead letters, and when its retention is
@@ -29,6 +31,11 @@ func (q *queue) outlasts() (outage time.Duration) {
 		outage += backoff(receives)
 	}
 	return outage
+}
+
+// isScarce reports whether a message has used up half of the receives that its queue allows.
+func (r *reader) isScarce(one *receipt) bool {
+	return subscription.IsScarce(one.receives(), r.queue.mostReceives)
 }
 
 // age is false if the message has no timestamp, or this clock is behind.

@@ -74,6 +74,12 @@ func (all *receipts) take(messages []types.Message, asked time.Time) (taken []*r
 	return taken
 }
 
+func (all *receipts) hasScarce() bool {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	return slices.ContainsFunc(all.open, func(one *receipt) bool { return one.state == held && all.isScarce(one) })
+}
+
 func (all *receipts) ack(one *receipt) {
 	all.mu.Lock()
 	defer all.mu.Unlock()

@@ -345,8 +345,26 @@ groups:
           description: 'A payment or a reservation may stand for an order that was rolled back. `oncebox dead list --forecast undone` lists the letters.'
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#effects-after-undoing
 
+      - alert: OnceboxConsumerDown
+        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"consumer_no_process"}) > 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: 'No process runs the consumer {{ $labels.of }}'
+          description: 'Its messages wait. Start its service. If it was removed on purpose, run `oncebox consumers retire {{ $labels.of }}`.'
+          runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#processes-that-cannot-work
+
+      - alert: OnceboxSagaTimeouts
+        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"saga_timeouts"}) > 0
+        for: 1m
+        labels: {severity: warn}
+        annotations:
+          summary: 'More steps of the saga {{ $labels.of }} time out than before'
+          description: 'A receiver of its commands may be down or behind. `oncebox consumers` shows those of each database.'
+          runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#sagas-past-their-timeout
+
       - alert: OnceboxNeedsOperator
-        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"dead_letters|deferred_behind|deferred_long|paid_unbooked|parked_messages|paused|pause_ignored|pause_window|relays_differ|restore_open|sagas_overdue|stale_entities|wrong_clock|stream_unread"}) > 0
+        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"dead_letters|deferred_behind|deferred_long|paid_unbooked|parked_messages|paused|pause_ignored|pause_window|process_cut_off|relays_differ|restore_open|sagas_overdue|stale_entities|wrong_clock|stream_unread"}) > 0
         for: 15m
         labels: {severity: warn}
         annotations:
@@ -364,6 +382,17 @@ groups:
           summary: 'No process can reach the database'
           description: 'Messages wait at the broker and are not lost. Bring the database back; `oncebox doctor` checks the connection.'
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#database-unavailable
+
+      - alert: OnceboxProcessCutOff
+        expr: >-
+          (oncebox_store_up == 0 and ignoring (instance, pod) max without (instance, pod) (oncebox_store_up) == 1)
+          or (oncebox_outbox_outage > 0 and ignoring (instance, pod) min without (instance, pod) (oncebox_outbox_outage) == 0)
+        for: 1m
+        labels: {severity: warn}
+        annotations:
+          summary: '{{ $labels.instance }} cannot reach the database or the broker, and other processes can'
+          description: 'The others do its work. Its log names the server. Mend its network, or replace it.'
+          runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#processes-that-cannot-work
 
       - alert: OnceboxStoreRefusing
         expr: >-

@@ -334,6 +334,22 @@ tests:
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxStoreDown", severity="page", alertstate="firing"})', eval_time: 0m, exp_samples: []}
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxStoreDown", severity="page", alertstate="firing"})', eval_time: 2m, exp_samples: [{labels: '{job="over"}', value: 1}]}
 
+  # It is silent if all processes have the fault.
+  - name: OnceboxProcessCutOff, warn
+    interval: 1m
+    input_series:
+      - {series: 'oncebox_store_up{job="over", instance="a"}', values: '0x20'}
+      - {series: 'oncebox_store_up{job="over", instance="b"}', values: '1x20'}
+      - {series: 'oncebox_outbox_outage{job="over", instance="b"}', values: '1x20'}
+      - {series: 'oncebox_outbox_outage{job="over", instance="c"}', values: '0x20'}
+      - {series: 'oncebox_store_up{job="below", instance="a"}', values: '0x20'}
+      - {series: 'oncebox_store_up{job="below", instance="b"}', values: '0x20'}
+      - {series: 'oncebox_outbox_outage{job="below", instance="a"}', values: '1x20'}
+      - {series: 'oncebox_outbox_outage{job="below", instance="b"}', values: '1x20'}
+    promql_expr_test:
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxProcessCutOff", severity="warn", alertstate="firing"})', eval_time: 0m, exp_samples: []}
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxProcessCutOff", severity="warn", alertstate="firing"})', eval_time: 2m, exp_samples: [{labels: '{job="over"}', value: 2}]}
+
   # It is silent while some messages succeed, after a short outage, and beside OnceboxStoreDown.
   - name: OnceboxStoreRefusing, page
     interval: 1m
@@ -500,6 +516,26 @@ tests:
     promql_expr_test:
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxEffectAfterUndoing", severity="page", alertstate="firing"})', eval_time: 10m, exp_samples: []}
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxEffectAfterUndoing", severity="page", alertstate="firing"})', eval_time: 12m, exp_samples: [{labels: '{job="over"}', value: 1}]}
+
+  - name: OnceboxConsumerDown, page
+    interval: 1m
+    input_series:
+      - {series: 'oncebox_needs_operator{job="over", rule="consumer_no_process", of="shop"}', values: '0x9 1x30'}
+      - {series: 'oncebox_needs_operator{job="below", rule="consumer_no_process"}', values: '0x40'}
+      - {series: 'oncebox_needs_operator{job="below", rule="dead_letters", of="shop"}', values: '1x40'}
+    promql_expr_test:
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxConsumerDown", severity="page", alertstate="firing"})', eval_time: 14m, exp_samples: []}
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxConsumerDown", severity="page", alertstate="firing"})', eval_time: 16m, exp_samples: [{labels: '{job="over"}', value: 1}]}
+
+  - name: OnceboxSagaTimeouts, warn
+    interval: 1m
+    input_series:
+      - {series: 'oncebox_needs_operator{job="over", rule="saga_timeouts", of="shop"}', values: '0x9 1x30'}
+      - {series: 'oncebox_needs_operator{job="below", rule="saga_timeouts"}', values: '0x40'}
+      - {series: 'oncebox_needs_operator{job="below", rule="dead_letters", of="shop"}', values: '1x40'}
+    promql_expr_test:
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxSagaTimeouts", severity="warn", alertstate="firing"})', eval_time: 10m, exp_samples: []}
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxSagaTimeouts", severity="warn", alertstate="firing"})', eval_time: 12m, exp_samples: [{labels: '{job="over"}', value: 1}]}
 
   - name: OnceboxNeedsOperator, warn
     interval: 1m

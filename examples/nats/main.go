@@ -53,6 +53,7 @@ func run(ctx context.Context, stop func()) error {
 	}
 	conn, err := natsgo.Connect(os.Getenv("ONCEBOX_NATS_URL"),
 		natsgo.ReconnectBufSize(-1),                             // a buffered event could be sent twice
+		natsgo.PingInterval(5*time.Second),                      // notice a dead server within 15 s
 		natsgo.MaxReconnects(-1), natsgo.IgnoreAuthErrorAbort()) // keep reconnecting through any outage
 	if err != nil {
 		return err

@@ -13,6 +13,8 @@ type Sink struct {
 	Refuse func(message store.Message) error
 	// Route says where in the broker a message would go. It calls the program's code.
 	Route func(message store.Outgoing) string
+	// Answers reports whether this process reaches a working broker.
+	Answers func(ctx context.Context) bool
 }
 
 // Handle is embedded by our sinks and by the relay, under an unexported name. That adds no method to their API.

@@ -127,7 +127,7 @@ func TestBatch_DefersNothingPastAMessageThatMustComeAlone(t *testing.T) {
 		require.NoError(b.t, other.Rollback(b.t.Context()))
 		b.send()
 		require.Equal(b.t, []string{"free", "b", "a", "c", "d"}, b.books())
-	}, defers)
+	}, defers, holdsFor(2*time.Second))
 }
 
 func TestBatch_AcksNoDeferredMessageBehindOneThatFails(t *testing.T) {

@@ -120,6 +120,9 @@ func defers(b *bed) {
 	b.deferral = &engine.DeferralConfig{Topic: topic, PollEvery: 10 * time.Second, Limit: 100, Concurrency: 2}
 }
 
+// holdsFor keeps a message whose claim is in flight from being deferred.
+func holdsFor(hold time.Duration) option { return func(b *bed) { b.config.BusyHold = hold } }
+
 func holdsKeys(b *bed) {
 	defers(b)
 	b.deferral.HoldKey, b.config.HoldsUnread = true, func(context.Context) bool { return true }

@@ -105,6 +105,7 @@ type Core struct {
 	stages  []stage
 	breaker *breaker
 	outage  outage
+	noHold  rest // see briefHold
 	horizon atomic.Pointer[reading]
 
 	doubtful  repeats.Counts[dedup.ClaimID] // see spareRuns

@@ -224,20 +224,9 @@ func (c *Core) laneOfKey(topic, orderingKey string) [16]byte {
 // HasDeferred reports whether a transactional consumer has deferred messages with an ordering key. It asks as a message with that key
 // would, and commits nothing. Of concurrent callers for one key, all but one get true.
 func (c *Core) HasDeferred(ctx context.Context, topic, orderingKey string) (bool, error) {
-	d := c.newDelivery(Input{})
-	if err := c.setKey(d, dedup.Key{Scope: "oncebox asks for a turn", ID: orderingKey}); err != nil {
-		return false, err
-	}
-	d.claim.Lane, d.claim.Wait = c.laneOfKey(topic, orderingKey), 0
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
-	unit, _, err := c.store.Begin(ctx, d.claim)
-	if unit == nil {
-		return err == nil, err
-	}
-	turns, has := unit.(store.Turns)
-	behind := has && turns.Turn(0).Behind
-	return behind, unit.Rollback(ctx)
+	return c.tryClaim(ctx, dedup.Key{Scope: "oncebox asks for a turn", ID: orderingKey}, c.laneOfKey(topic, orderingKey))
 }
 
 // digest returns what is stored in place of some texts.
@@ -347,12 +336,13 @@ func (c *Core) deferBehind(ctx context.Context, d *delivery, stamp time.Time) Ou
 	return c.ack(ctx, d, ackDeferred, d.event(EventDeferred))
 }
 
-// deferFailed stores a message whose run has failed, and reports whether it has. It never does for a claim in flight, a
-// shutdown or an outage, which are not the message's own trouble.
+// deferFailed stores a message whose run has failed or whose claim is in flight, and reports whether it has. It never does for a
+// shutdown or an outage, which all messages share.
 func (c *Core) deferFailed(ctx context.Context, d *delivery, event Event, err error) bool {
 	counted := event.Kind == EventFailed && event.Class.Counted() && event.Attempts > 0
 	asked := event.Kind == EventUnavailable && dedup.DelayOf(err) > 0 && !errors.Is(err, store.ErrUnavailable) || isWaiting(err)
-	if d.deferral == nil || d.isInLane() || d.due() == nil && d.origin.Raw == nil || d.lane == ([16]byte{}) || !counted && !asked {
+	busy := event.Kind == EventBusy && d.verdict == dedup.Busy && d.busy.hold == briefHold && !d.turn.Behind && ctx.Err() == nil
+	if d.deferral == nil || d.isInLane() || d.due() == nil && d.origin.Raw == nil || d.lane == ([16]byte{}) || !counted && !asked && !busy {
 		return false
 	}
 	delay := c.paceOf(event, err).delay(d.deferral.NackDelay())
@@ -366,7 +356,7 @@ func (c *Core) deferFailed(ctx context.Context, d *delivery, event Event, err er
 	if c.putAside(ctx, d, message, delay) != nil {
 		return false
 	}
-	if isWaiting(err) {
+	if isWaiting(err) || busy {
 		return true
 	}
 	if log := d.deferral.config.LogFailure; log != nil {

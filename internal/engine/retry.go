@@ -26,6 +26,7 @@ type breaker struct {
 	growth *backoff.ExponentialBackOff
 	until  time.Time     // time of the next probe; zero when there is no outage
 	over   chan struct{} // closed at the end of the wait
+	ends   int           // how often the database has answered
 }
 
 func newBreaker() *breaker {
@@ -51,11 +52,17 @@ func (b *breaker) lengthen() {
 func (b *breaker) end() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !b.until.IsZero() {
+	if b.ends++; !b.until.IsZero() {
 		close(b.over)
 		b.until = time.Time{}
 		b.growth.Reset()
 	}
+}
+
+func (b *breaker) answers() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.ends
 }
 
 // pending reports whether the database is still considered unavailable.
@@ -152,6 +159,22 @@ func (c *Core) awaitClaim(ctx context.Context, d *delivery, busy *busyWait) (aga
 	c.enter(ctx, d, waiting)
 	defer c.leave(d, nil)
 	return busy.again(ctx)
+}
+
+// briefHold replaces the default BusyHold where a busy message can wait without its worker. After one that was in vain, none is
+// made for a while, since a dead machine may hold many claims.
+const briefHold, noHoldFor = time.Second, 30 * time.Second
+
+// awaitOther is awaitClaim for a delivery, whose worker may have other keys to serve.
+func (c *Core) awaitOther(ctx context.Context, d *delivery) (again bool) {
+	if d.deferral == nil && d.lanes() == nil || c.config.BusyHold != DefaultBusyHold {
+		return c.awaitClaim(ctx, d, &d.busy)
+	}
+	if d.busy.hold = briefHold; !c.noHold.lasts() && c.awaitClaim(ctx, d, &d.busy) {
+		return true
+	}
+	c.noHold.begin(noHoldFor, noHoldFor, false)
+	return false
 }
 
 // wouldBlockOthers reports whether waiting for the database would hold up workers that other consumers need.

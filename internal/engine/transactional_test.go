@@ -42,9 +42,31 @@ func TestClaim_InFlightIsAwaitedForTheBusyHoldAndNeverAcked(t *testing.T) {
 	onEach(t, single|direct, func(b *bed) {
 		other, began := b.holdClaim("a"), time.Now()
 		require.ErrorIs(b.t, b.try(message{id: "a"}), engine.ErrBusy)
-		require.Equal(b.t, engine.DefaultBusyHold, time.Since(began))
+		require.Equal(b.t, 3*time.Second, time.Since(began))
 		time.AfterFunc(time.Second, func() { _ = other.Rollback(context.Background()) })
 		require.NoError(b.t, b.try(message{id: "a"}))
+		b.judge()
+		require.Zero(b.t, b.counted.Load())
+	}, defers, holdsFor(3*time.Second))
+}
+
+// A dead machine holds its claims until the database gives it up.
+func TestClaim_InFlightDelaysOnlyItsOrderingKey(t *testing.T) {
+	onEach(t, single|batches, func(b *bed) {
+		first, second, began := b.holdClaim("a"), b.holdClaim("x"), time.Now()
+		b.publish(message{id: "a", lane: "k"}, message{id: "b", lane: "k"}, message{id: "x", lane: "l"}, message{id: "free", lane: "m"})
+		for tries := 0; len(b.queue) > 0 && tries < 6; tries++ {
+			b.deliver()
+		}
+		require.Empty(b.t, b.queue)
+		if b.way == single { // a batch that has no outcome rests besides
+			require.Equal(b.t, time.Second, time.Since(began), "only the first is waited for")
+		}
+		time.Sleep(time.Minute)
+		require.Equal(b.t, []string{"free"}, b.books())
+		require.NoError(b.t, first.Rollback(b.t.Context()))
+		require.NoError(b.t, second.Rollback(b.t.Context()))
+		b.send()
 		b.judge()
 		require.Zero(b.t, b.counted.Load())
 	}, defers)

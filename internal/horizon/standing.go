@@ -24,6 +24,8 @@ type Standing struct {
 	// Backlog has the topic's limits. Filled is the share of its limit of size that the unread messages take, or 0.
 	Backlog Backlog
 	Filled  float64
+	// Risks are the settings by which the broker can lose a message of the group, each as a clause about its consumer.
+	Risks []string
 
 	// Gap is what the broker has deleted unread since the last mark.
 	Gap  Gap

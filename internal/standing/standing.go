@@ -17,6 +17,10 @@ const (
 	BusyEvery = 15 * time.Second
 	// currentFor lets a process miss one look.
 	currentFor = 5 * IdleEvery / 2
+	// DownAfter is how long a consumer may give no sign of life. Those of several processes can be 90 s apart.
+	DownAfter = 100 * time.Second
+	// missedAfter is how long a process may not look, and missedFor how long one stays listed that has gone silent.
+	missedAfter, missedFor = IdleEvery + BusyEvery, time.Hour
 	// mostReaders bounds the size of a fact.
 	mostReaders = 32
 )
@@ -32,11 +36,14 @@ type Fact struct {
 	// Finished is the time up to which the consumer has acked its messages, or zero if that is unknown. It is At if it has acked all.
 	// Deferred messages and dead letters are acked too.
 	Finished time.Time `json:"finished,omitzero"`
-	// Unread, Members, Backlog and Filled are as in [horizon.Standing].
+	// Unread, Members, Backlog, Filled and Risks are as in [horizon.Standing].
 	Unread  *int64          `json:"unread,omitempty"`
 	Members *int            `json:"members,omitempty"`
 	Backlog horizon.Backlog `json:"backlog,omitzero"`
 	Filled  float64         `json:"filled,omitempty"`
+	Risks   []string        `json:"risks,omitempty"`
+	// Alive is the last sign of life in the consumer's contract. It is zero if a lack of them says nothing, as of a function.
+	Alive time.Time `json:"-"`
 	// Readers are the processes that have subscribed, the latest last.
 	Readers []Reader `json:"readers,omitempty"`
 	Paused  bool     `json:"paused,omitempty"`
@@ -53,9 +60,34 @@ type Fact struct {
 
 // Reader is a process of a consumer.
 type Reader struct {
-	ID   string    `json:"id"`
-	Host string    `json:"host"`
-	Seen time.Time `json:"seen"`
+	ID   string `json:"id"`
+	Host string `json:"host"`
+	// Seen is when the broker has last answered it, and Failed when that has last not. Earlier releases leave Began and Failed out.
+	Seen   time.Time `json:"seen"`
+	Began  time.Time `json:"began,omitzero"`
+	Failed time.Time `json:"failed,omitzero"`
+}
+
+// LacksBroker reports whether the process runs, and its broker has not answered it for a while.
+func (r Reader) LacksBroker(now time.Time) bool {
+	return r.Failed.Sub(r.Seen) >= BusyEvery && now.Sub(r.Failed) < missedAfter
+}
+
+// Misses reports whether a process has gone silent without stopping, and none has started since that could be its replacement.
+func (f Fact) Misses(process Reader, now time.Time) bool {
+	silent := min(now.Sub(process.Seen), now.Sub(process.Failed))
+	return !process.Began.IsZero() && silent >= missedAfter && silent < missedFor &&
+		!slices.ContainsFunc(f.Readers, func(other Reader) bool { return other.Began.After(process.Seen) })
+}
+
+// IsDown reports whether the consumer is known to have no process.
+func (f Fact) IsDown(now time.Time) bool { return !f.Alive.IsZero() && now.Sub(f.Alive) > DownAfter }
+
+// Hears takes the time of another sign of life. If that is much later than Alive, the consumer has left its service.
+func (f *Fact) Hears(at time.Time) {
+	if f.IsDown(at) {
+		f.Alive = time.Time{}
+	}
 }
 
 // Loss is what the broker has deleted unread. The zero value means nothing.
@@ -81,7 +113,7 @@ func (f Fact) IsFresh(now time.Time) bool {
 // Hosts returns that of each process which reads.
 func (f Fact) Hosts(now time.Time) (hosts []string) {
 	for _, one := range f.Readers {
-		if now.Sub(one.Seen) < currentFor {
+		if now.Sub(one.Seen) < currentFor && !f.IsDown(now) {
 			hosts = append(hosts, one.Host)
 		}
 	}
@@ -143,7 +175,7 @@ func (f *Fact) Enter(look Look) horizon.Gap {
 		f.Remade = f.Remade || gap.Remade
 	}
 	f.At, f.Paused, f.Finished = look.At, look.Paused, time.Time{}
-	f.Unread, f.Members, f.Backlog, f.Filled, f.Mark = look.Unread, look.Members, look.Backlog, look.Filled, look.Mark
+	f.Unread, f.Members, f.Backlog, f.Filled, f.Risks, f.Mark = look.Unread, look.Members, look.Backlog, look.Filled, look.Risks, look.Mark
 	switch {
 	case f.Unread == nil, look.Rough:
 	case f.IsIdle(), look.Oldest.After(look.At): // a producer's clock may be ahead
@@ -156,15 +188,24 @@ func (f *Fact) Enter(look Look) horizon.Gap {
 
 // SetReader enters or removes a process at the time At, and forgets those that have ended.
 func (f *Fact) SetReader(process Reader, reads bool) {
-	f.Readers = slices.DeleteFunc(f.Readers, func(one Reader) bool { return one.ID == process.ID || f.At.Sub(one.Seen) >= currentFor })
+	f.Readers = slices.DeleteFunc(slices.Clone(f.Readers), func(one Reader) bool {
+		return one.ID == process.ID || f.At.Sub(one.Seen) >= currentFor && !one.LacksBroker(f.At) && !f.Misses(one, f.At)
+	})
 	if process.Seen = f.At; reads {
 		f.Readers = append(f.Readers[max(len(f.Readers)+1-mostReaders, 0):], process)
+	}
+}
+
+// Fail notes that the broker has not answered a process.
+func (f *Fact) Fail(process Reader, now time.Time) {
+	if i := slices.IndexFunc(f.Readers, func(one Reader) bool { return one.ID == process.ID }); i >= 0 {
+		f.Readers[i].Failed = now
 	}
 }
 
 // Serves reports whether a process can take the fact in place of a look of its own: another has just asked, and it is listed.
 func (f Fact) Serves(process Reader, now time.Time) bool {
 	last := len(f.Readers) - 1
-	isListed := slices.ContainsFunc(f.Readers, func(one Reader) bool { return one.ID == process.ID && now.Sub(one.Seen) < IdleEvery })
+	isListed := slices.ContainsFunc(f.Readers, func(one Reader) bool { return one.ID == process.ID && now.Sub(one.Seen) < IdleEvery-BusyEvery })
 	return isListed && f.Readers[last].ID != process.ID && now.Sub(f.At).Abs() < BusyEvery
 }

@@ -44,10 +44,18 @@ func Load(ctx context.Context, st *roles.Store) (Facts, error) {
 	}
 	for _, row := range consumers {
 		var signed contract.Contract
-		if fact, has := all[row.Consumer]; has && json.Unmarshal(row.Terms, &signed) == nil { // a start reports a damaged contract
-			if signed.Retired.After(fact.At) || fact.IsOutdatedBy(signed.Seen()) {
-				all[row.Consumer] = Fact{Loss: fact.Loss}
-			}
+		if json.Unmarshal(row.Terms, &signed) != nil { // a start reports a damaged contract
+			continue
+		}
+		fact, has := all[row.Consumer]
+		if signed.Retired.After(fact.At) || fact.IsOutdatedBy(signed.Seen()) {
+			fact = Fact{Loss: fact.Loss}
+		}
+		if last := signed.Last(); last != nil && (last.Pauses || !fact.At.IsZero()) && signed.Retired.IsZero() && signed.Observer == nil { // a function has neither
+			fact.Alive, has = signed.Seen(), true
+		}
+		if has {
+			all[row.Consumer] = fact
 		}
 	}
 	return all, nil

@@ -21,6 +21,8 @@ const (
 	Minutes = 60
 	// Outbox is the name under which relays count. No consumer's name begins with a space.
 	Outbox = " outbox"
+	// Saga is followed by a saga's name. Its Failed are the timeouts of steps, and its Handled all other events.
+	Saga = " saga "
 	// mostBytes bounds the record, which is read with the contracts. It has room for about 100 busy consumers.
 	mostBytes = 64 << 10
 )

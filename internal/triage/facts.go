@@ -8,6 +8,7 @@ import (
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/traffic"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -40,8 +41,9 @@ type Facts struct {
 	Blocked   int64
 	BlockedAt time.Time
 
-	lapse Lapse
-	split string // how two relays differ
+	traffic traffic.Record
+	lapse   Lapse
+	split   string // how two relays differ
 }
 
 // Store is what [Gather] needs. It also asks for [store.DeferralReader], [store.Staleness], [store.ReportFinder],
@@ -74,7 +76,7 @@ func Gather(ctx context.Context, st *roles.Store, reports store.ReportSet) (f Fa
 func (f *Facts) Complete(ctx context.Context, st *roles.Store) error {
 	for _, find := range []func(context.Context, *roles.Store) error{
 		f.FindStale, f.FindStreams, f.FindSagaLetters, f.FindInterrupted, f.CountBlocked, f.FindRestore, f.FindCalls, f.FindStandings, f.FindPauses,
-		f.FindUnbooked,
+		f.FindUnbooked, f.FindTraffic,
 	} {
 		if err := find(ctx, st); err != nil {
 			return err

@@ -59,7 +59,7 @@ func (k Kind) counted(whose string, count int64, since time.Time) []Need {
 func (f Facts) Needs() []Need {
 	now := f.Whole.Now
 	needs := slices.Concat(f.ofConsumers(), f.ofUnbooked(), f.ofStandings(), f.ofBrakes(), f.ofClocks(), f.ofOutbox(), f.ofSweeps(), f.ofStale(), f.ofStreams(),
-		OfDeferrals(now, f.Pauses.Excuse(f.Deferrals)...), f.ofPauses(), f.ofJobs(), f.ofRestore())
+		OfDeferrals(now, f.Pauses.Excuse(f.Deferrals)...), f.ofPauses(), f.ofJobs(), f.ofRestore(), f.ofTimeouts())
 	if open := f.Whole.OldestTransaction; LongTransaction.exceeded(open) {
 		needs = append(needs, LongTransaction.state("database", now.Add(-open), Age(open)))
 	}

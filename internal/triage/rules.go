@@ -32,6 +32,9 @@ const (
 	RetriesBehind   Kind = "deferred_behind"
 	LongDeferred    Kind = "deferred_long"
 	Braking         Kind = "braking"
+	NoProcess       Kind = "consumer_no_process"
+	CutOff          Kind = "process_cut_off"
+	RisingTimeouts  Kind = "saga_timeouts"
 	Lagging         Kind = "consumer_behind"
 	JobAbandoned    Kind = "job_no_process"
 	JobHanging      Kind = "job_hanging"
@@ -147,6 +150,15 @@ var Rules = []Rule{{
 }, {
 	Kind: Braking, says: "all messages fail, so only few are tried", Urgent: true,
 	Alert: "OnceboxBraking", Runbook: "all-messages-fail",
+}, {
+	Kind: NoProcess, says: "has had no process for %s", Urgent: true, Passing: true,
+	Alert: "OnceboxConsumerDown", Runbook: "processes-that-cannot-work",
+}, {
+	Kind: CutOff, says: "its process on %q %s", Passing: true,
+	Alert: generalAlert, Runbook: "processes-that-cannot-work",
+}, {
+	Kind: RisingTimeouts, says: "%d steps have timed out in the last %d minutes, and %d in the %d before",
+	Alert: "OnceboxSagaTimeouts", Runbook: "sagas-past-their-timeout",
 }, {
 	Kind: Lagging, After: 15 * time.Minute, says: "is behind by %s", Urgent: true,
 	Alert: "OnceboxConsumerBehind", Runbook: "consumer-behind",

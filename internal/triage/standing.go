@@ -3,6 +3,7 @@ package triage
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -24,8 +25,11 @@ func (f *Facts) FindStandings(ctx context.Context, st *roles.Store) (err error) 
 	}
 	for i := range f.Whole.Consumers {
 		one := &f.Whole.Consumers[i]
-		if fact, has := f.Standings[one.Name]; has && fact.IsOutdatedBy(one.SeenAt) { // it is on a router now
-			f.Standings[one.Name] = standing.Fact{Loss: fact.Loss}
+		if fact, has := f.Standings[one.Name]; has {
+			if fact.Hears(one.SeenAt); fact.IsOutdatedBy(one.SeenAt) { // it is on a router now
+				fact = standing.Fact{Loss: fact.Loss, Alive: fact.Alive}
+			}
+			f.Standings[one.Name] = fact
 		}
 		if behind, known := f.Standings[one.Name].Behind(); known {
 			one.Behind = behind
@@ -102,7 +106,7 @@ func (f Facts) ofStandings() (needs []Need) {
 		if lag, known := f.LagOf(name); known && Lagging.exceeded(lag) {
 			needs = append(needs, Lagging.state(name, time.Time{}, Age(lag)))
 		}
-		needs = append(needs, f.ofBacklog(name)...)
+		needs = slices.Concat(needs, f.ofBacklog(name), ofProcesses(name, f.Standings[name], f.Whole.Now))
 	}
 	return needs
 }

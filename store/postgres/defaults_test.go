@@ -23,11 +23,11 @@ func TestDefaults_EveryHandlerHasItsIsolationAndItsIdleLimit(t *testing.T) {
 		"session without a limit":     {"read committed", "0", time.Minute, "1min"},
 		"session with a shorter one":  {"read committed", "20s", time.Minute, "1min"},
 		"session with the same":       {"read committed", "60000", time.Minute, "1min"},
-		"session with a longer one":   {"read committed", "90s", time.Minute, "90s"},
-		"session with too long a one": {"read committed", "2h", time.Minute, "1min"},
+		"session with a longer one":   {"read committed", "61s", time.Minute, "61s"},
+		"session with too long a one": {"read committed", "62s", time.Minute, "1min"},
 		"claim without a limit":       {"read committed", "20s", 0, "20s"},
 		"nobody has a limit":          {"read committed", "0", 0, "0"},
-		"stricter session":            {"serializable", "90s", time.Minute, "1min"},
+		"stricter session":            {"serializable", "61s", time.Minute, "1min"},
 		"snapshot session":            {"repeatable read", "0", time.Minute, "1min"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -81,7 +81,7 @@ func TestDefaults_HandlersSettingIsNotLeftToTheNext(t *testing.T) {
 			db := setup(t)
 			config := db.Pool.Config()
 			config.MaxConns = 1
-			config.ConnConfig.RuntimeParams["idle_in_transaction_session_timeout"] = "90s"
+			config.ConnConfig.RuntimeParams["idle_in_transaction_session_timeout"] = "61s"
 			pool, err := pgxpool.NewWithConfig(t.Context(), config)
 			require.NoError(t, err)
 			defer pool.Close()
@@ -99,7 +99,7 @@ func TestDefaults_HandlersSettingIsNotLeftToTheNext(t *testing.T) {
 				require.NoError(t, tx.QueryRow(t.Context(), `SELECT current_setting('transaction_isolation'),
 					current_setting('idle_in_transaction_session_timeout')`).Scan(&isolation, &limit))
 				require.Equal(t, "read committed", isolation)
-				require.Contains(t, []string{"90s", "1min"}, limit)
+				require.Contains(t, []string{"61s", "1min"}, limit)
 				_, err = tx.Exec(t.Context(), change)
 				require.NoError(t, err)
 				require.NoError(t, unit.Commit(t.Context()))

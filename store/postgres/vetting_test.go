@@ -51,7 +51,7 @@ func (c miscounting) Read(b []byte) (int, error) {
 
 func TestClaim_IsTakenWhenARowComesBackWhateverTheServerCounts(t *testing.T) {
 	t.Parallel()
-	for name, limit := range map[string]string{"with the session's limit": "40s", "with a limit of its own": "0"} {
+	for name, limit := range map[string]string{"with the session's limit": "30s", "with a limit of its own": "0"} {
 		db := setup(t)
 		for kind, st := range connected(t, db, func(config *pgxpool.Config) {
 			config.ConnConfig.RuntimeParams["idle_in_transaction_session_timeout"] = limit

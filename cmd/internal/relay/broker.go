@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -98,6 +99,7 @@ func toNATS(address string) (broker, error) {
 	return broker{strings.Join(servers, ","), destination.Broker{Kind: destination.NATS, Hosts: destination.Hosts(address)}, func(context.Context) (outbox.Sink, func(), error) {
 		conn, err := natsgo.Connect(address, natsgo.Name("oncebox relay"),
 			natsgo.ReconnectBufSize(-1),                             // no delayed sends after a reconnect
+			natsgo.PingInterval(5*time.Second),                      // a dead server is noticed within 15 s
 			natsgo.MaxReconnects(-1), natsgo.IgnoreAuthErrorAbort(), // --patience ends it
 			natsgo.ErrorHandler(func(*natsgo.Conn, *natsgo.Subscription, error) {})) // the sink also gets these errors
 		if err != nil {

@@ -2,6 +2,7 @@ package subscription
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/wiring"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/logs"
 )
 
 // Outcome is the result of a delivery.
@@ -24,7 +26,7 @@ const (
 	Acked Outcome = iota
 	// Nacked: the handler nacked it; it must be redelivered after a delay.
 	Nacked
-	// Unseen: no handler has seen it, since the subscription stops.
+	// Unseen: the subscription stops, and it is to go back at once. No handler has seen it, or its handler is cut off from the store.
 	Unseen
 	// Abandoned: its handler is still running, and is waited for no longer.
 	Abandoned
@@ -43,6 +45,12 @@ type Output struct {
 	brake     *feedback.Brake
 	gate      *feedback.Gate
 	alone     sync.Once // logs that the handler takes no batches
+
+	// These are for an outage of the store; see cutoff.go.
+	told    feedback.Subscription
+	doubted chan struct{} // has a value if the store is to be asked
+	stays   atomic.Pointer[func() bool]
+	faults  logs.Tally
 }
 
 // Brake returns one for [Handover].Brake if the subscription is a service's, and has none from its deferral. Otherwise it returns nil.
@@ -89,14 +97,21 @@ func (o *Output) deliver(stopping, patience context.Context, log *Log, msg *mess
 	for {
 		select {
 		case <-look.C:
+			o.doubt()
 			if (note.Hangs() || slices.ContainsFunc(members, (*flow.Note).Hangs)) && o.hanging.leave(log, msg) {
 				return hung, nackDelay
 			}
 		case <-msg.Acked():
 			return Acked, 0
 		case <-msg.Nacked():
+			if note.NoStore.Load() {
+				o.doubt()
+			}
 			return Nacked, asked.Or(nackDelay)
 		case <-patience.Done():
+			if errors.Is(context.Cause(patience), feedback.ErrCutOff) {
+				return Unseen, 0
+			}
 			o.abandoned.Add(1)
 			return Abandoned, 0
 		}

@@ -41,8 +41,9 @@ type Run func(ctx, stopping, patience context.Context)
 // Start opens a subscription and lets it run. Subscribe must call it directly. The context of open ends with ctx and
 // at Close. The channel is closed last, so that a router that waits for it also waits for the acks.
 func (s *Set) Start(ctx context.Context, open Open) (<-chan *message.Message, error) {
-	output := &Output{messages: make(chan *message.Message), abandoned: &s.abandoned, gate: feedback.SubscriptionOf(ctx).Gate}
-	if told := feedback.SubscriptionOf(ctx); told.InService && told.Brake == nil {
+	told := feedback.SubscriptionOf(ctx)
+	output := &Output{messages: make(chan *message.Message), abandoned: &s.abandoned, gate: told.Gate, told: told, doubted: make(chan struct{}, 1)}
+	if told.InService && told.Brake == nil {
 		output.brake = new(feedback.Brake)
 	}
 	output.wiring.Between = wiring.BeforeRouter(2)
@@ -67,7 +68,7 @@ func (s *Set) Start(ctx context.Context, open Open) (<-chan *message.Message, er
 	go func() {
 		defer s.leave(output)
 		defer close(output.messages)
-		s.run(ctx, stopping, run)
+		s.run(ctx, stopping, output.unlessCutOff(run, open))
 	}()
 	return output.messages, nil
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/bell"
@@ -35,11 +37,13 @@ type positions struct {
 	broker  horizon.Watched // nil if it can't tell, or the store keeps no facts
 	hasLog  bool            // so the broker can tell up to when a consumer has finished
 	process standing.Reader
+	began   sync.Once     // sets that time of process
 	due     chan reading  // has a value if a look is due at once
 	wanted  chan struct{} // has a value if a timeout waits for a look at a consumer
 	looked  *bell.Bell    // rings after such a look
 	asking  chan struct{} // has a value while a timeout asks about a station
 	told    logs.Tally
+	warned  sync.Map // the consumers whose risks were logged
 }
 
 // reading is the contracts at a time of the store's. The zero value means that they are still to be read.
@@ -149,6 +153,11 @@ func (r *Deployment) look(ctx context.Context, st *roles.Store, why occasion, re
 		if isRead = err == nil; isRead {
 			err = r.lookAt(asking, st, why, one, read.all, read.at, facts)
 		}
+		if risks := facts[one.Name].Risks; len(risks) > 0 {
+			if _, told := r.positions.warned.LoadOrStore(one.Name, true); !told {
+				one.Logger.WarnContext(ctx, "the broker can lose messages of this consumer", "consumer", one.Name, "why", strings.Join(risks, "; "), "next", "see line 11 of docs/checklist.md")
+			}
+		}
 		isLate := asking.Err() != nil
 		cancel()
 		if errors.Is(err, store.ErrConflict) && conflicts < mostConflicts { // another process has looked, or an operator has answered
@@ -166,6 +175,13 @@ func (r *Deployment) look(ctx context.Context, st *roles.Store, why occasion, re
 	return facts
 }
 
+// noteFailure tells operators that the broker has not answered this process, which may have used up the time of ctx.
+func (r *Deployment) noteFailure(ctx context.Context, st *roles.Store, c *Consumer, now time.Time) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	_, _, _ = standing.Of(c.Name).Change(ctx, st.Contracts, func(f *standing.Fact) error { f.Fail(r.positions.process, now); return nil }) // the next look tries again
+}
+
 // lookAt asks the broker about one consumer, stores its fact, and adds that to facts. all were read at the time now.
 func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, c *Consumer, all contracts, now time.Time, facts standing.Facts) error {
 	if all.unkept != nil {
@@ -175,6 +191,7 @@ func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, 
 	if err != nil {
 		return err
 	}
+	r.positions.began.Do(func() { r.positions.process.Began = now })
 	look, process := standing.Look{At: now, Paused: c.Gate.IsClosed()}, r.positions.process
 	seen, isSame := all.of(c.Name).Seen(), fact.Topic == c.Terms.Topic && fact.Group == c.Terms.Group
 	switch {
@@ -185,8 +202,11 @@ func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, 
 		facts[c.Name] = fact
 		return nil
 	}
-	fact.Mark.Paused, fact.Mark.Starting, fact.Mark.Unclean = fact.Paused && look.Paused, why == starting, why == starting && len(fact.Readers) > 0
+	fact.Mark.Paused, fact.Mark.Starting, fact.Mark.Unclean = fact.Paused && look.Paused, why == starting, why == starting && fact.IsCurrent(fact.At)
 	if look.Standing, err = r.positions.broker.Standing(ctx, c.Terms.Group, c.Terms.Topic, fact.Mark); err != nil {
+		if why == running {
+			r.noteFailure(ctx, st, c, now)
+		}
 		return err
 	}
 	if why == starting && fact.At.IsZero() { // its group may be still to be placed

@@ -35,6 +35,9 @@ type Note struct {
 	// KilledAt is the deadline of a function's call, as on AWS Lambda; zero elsewhere.
 	KilledAt time.Time
 
+	// NoStore is set by the engine before it nacks the message for an outage of the store.
+	NoStore atomic.Bool
+
 	outcome atomic.Int32
 	hangsAt atomic.Pointer[time.Time]
 }

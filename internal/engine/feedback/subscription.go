@@ -4,6 +4,9 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
 
 	"github.com/oncebox/oncebox/internal/horizon"
 )
@@ -32,7 +35,16 @@ type Subscription struct {
 	// AtGap is called before the group passes messages that the broker has deleted, since nothing shows them afterwards. It reports whether
 	// it has recorded and logged the loss. It is nil outside a service.
 	AtGap func(context.Context) bool
+	// CanUseStore asks the store, and takes up to 3 s. It is nil unless other processes could take the subscription's messages.
+	// Logger is set with it.
+	CanUseStore func(context.Context) bool
+	Logger      *slog.Logger
+	// Risk is nil, or is given what the subscriber finds that can lose a message; see horizon.Standing.
+	Risk *atomic.Pointer[string]
 }
+
+// ErrCutOff is the cause with which a subscription leaves its messages to other processes.
+var ErrCutOff = fmt.Errorf("this process can't use its store: %w", context.Canceled)
 
 // Fed is the role of a broker's connection whose messages come from the program's own loop. What a service publishes does not
 // come back through it.

@@ -177,6 +177,7 @@ func (c *Census) readOverview(ctx context.Context, st *roles.Store) error {
 		return isBare && (c.Others[name] != "" || own.Letters+own.Deferred == 0) && own.Standing.At.IsZero() && !own.Standing.Loss.Exists()
 	})
 	for _, own := range c.Consumers {
+		own.Standing.Hears(own.Seen())
 		if own.Deferred < store.MaxCount {
 			own.Deferred -= min(own.held, own.Letters) // these are copies of its dead letters
 		}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/standing"
 )
 
 // The states of consumers, deployments and groups.
@@ -23,7 +24,7 @@ func (c *Consumer) State(now time.Time) string {
 	switch last := c.Contract.Last(); {
 	case !c.PausedAt.IsZero():
 		return Paused
-	case c.Runs(now):
+	case c.Runs(now) && !c.Standing.IsDown(now):
 		return Running
 	case c.IsRetired():
 		return Retired
@@ -36,7 +37,7 @@ func (c *Consumer) State(now time.Time) string {
 // StateOf returns whether a deployment is running, ended, stopped or silent.
 func StateOf(d contract.Deployment, now time.Time) string {
 	switch {
-	case d.IsUp(now):
+	case d.IsUp(now) && now.Sub(d.Seen) <= standing.DownAfter:
 		return Running
 	case !d.Runs():
 		return Ended

@@ -17,7 +17,8 @@ type forRelay = destination.Handle
 
 // destination tells where the sink publishes.
 func (s *Sink) destination() forRelay {
-	return destination.HandleOf(destination.Sink{Name: s.name, Refuse: refuse, Route: func(message store.Outgoing) string {
+	answers := func(ctx context.Context) bool { return s.name(ctx).Node != "" }
+	return destination.HandleOf(destination.Sink{Name: s.name, Answers: answers, Refuse: refuse, Route: func(message store.Outgoing) string {
 		exchange, routingKey := s.config.Route(message)
 		return fmt.Sprintf("exchange %q, routing key %q", exchange, routingKey)
 	}})

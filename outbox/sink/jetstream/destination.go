@@ -24,8 +24,8 @@ func (s *Sink) destination(own bool) forRelay {
 				Node: cmp.Or(conn.ConnectedClusterName(), conn.ConnectedServerId()), OwnRoute: own,
 			}
 		},
-		Refuse: s.refuse,
-		Route:  func(message store.Outgoing) string { return "subject " + s.config.Subject(message.Topic) },
+		Refuse: s.refuse, Answers: s.answers,
+		Route: func(message store.Outgoing) string { return "subject " + s.config.Subject(message.Topic) },
 	})
 }
 

@@ -71,7 +71,7 @@ func (p *sending) publish(ctx context.Context, one store.Outgoing, msg *natsgo.M
 			go func() { // the client's goroutine must go on delivering answers
 				switch same, err := p.isFirstCopy(ctx, one, at, doubted); {
 				case err != nil: // only its text: a server's answer to the reading must not count as one to the message
-					answer(p.unreadable(at.stream, errors.New(err.Error())))
+					answer(p.unreadable(ctx, at.stream, errors.New(err.Error())))
 				case same:
 					p.note(id, at, p.before)
 					answer(nil)

@@ -220,7 +220,7 @@ func (s *Sink) open(ctx context.Context, name string) (*taker, error) {
 	case isAny(err, natsgo.ErrPermissionViolation, natsgo.ErrNoResponders): // an imported API may be incomplete
 		one.lacks = err
 	case err != nil:
-		return nil, fmt.Errorf("%w: look at stream %s: %w", s.outage(), name, err)
+		return nil, fmt.Errorf("%w: look at stream %s: %w", s.outage(ctx), name, err)
 	default:
 		config := stream.CachedInfo().Config
 		if config.NoAck {

@@ -156,7 +156,7 @@ func (s *Sink) lookBack(ctx context.Context, page outbox.Page, d *doubts) looked
 		if !at.read && time.Now().After(at.known.lastBegin) {
 			if err := s.readTail(ctx, stream, origin(page.Origin, page.Bucket), d, at.place); err != nil {
 				for _, topic := range at.topics {
-					found.closed[topic] = s.unreadable(stream, err)
+					found.closed[topic] = s.unreadable(ctx, stream, err)
 				}
 				continue
 			}
@@ -174,13 +174,13 @@ func (s *Sink) lookBack(ctx context.Context, page outbox.Page, d *doubts) looked
 }
 
 // unreadable classifies a failure to read a tail, in which case messages may already be published.
-func (s *Sink) unreadable(stream string, err error) error {
-	return unsure{fmt.Errorf("%w: read tail of stream %s: %w", s.outage(), stream, err)}
+func (s *Sink) unreadable(ctx context.Context, stream string, err error) error {
+	return unsure{fmt.Errorf("%w: read tail of stream %s: %w", s.outage(ctx), stream, err)}
 }
 
-// outage classifies a failed request about a stream: a broker outage if disconnected, otherwise a topic outage.
-func (s *Sink) outage() error {
-	if !s.js.Conn().IsConnected() {
+// outage classifies a failed request about a stream. The topic is at fault only if JetStream answers.
+func (s *Sink) outage(ctx context.Context) error {
+	if !s.answers(ctx) {
 		return outbox.ErrOutage
 	}
 	return outbox.ErrTopicOutage

@@ -51,11 +51,7 @@ func isAnswer(err error, code jetstream.ErrorCode) bool {
 // judge attributes each failure to the message, its topic or the broker.
 func (s *Sink) judge(ctx context.Context, page outbox.Page, results []error) {
 	missing := make(map[string]error) // by topic: why no stream has answered
-	alive := sync.OnceValue(func() bool {
-		ctx, cancel := context.WithTimeout(ctx, s.config.PublishTimeout)
-		defer cancel()
-		return s.js.Conn().FlushWithContext(ctx) == nil
-	})
+	alive := sync.OnceValue(func() bool { return s.answers(ctx) })
 	for i, err := range results {
 		switch topic := page.Messages[i].Topic; {
 		case err == nil:
@@ -74,6 +70,12 @@ func (s *Sink) judge(ctx context.Context, page outbox.Page, results []error) {
 			s.takers.forget(s.config.Subject(page.Messages[i].Topic))
 		}
 	}
+}
+
+// answers reports whether JetStream does. A server that has lost its cluster still answers a ping.
+func (s *Sink) answers(ctx context.Context) bool {
+	_, err := s.streamOf(ctx, "oncebox")
+	return err == nil || s.js.Conn().IsConnected() && isAny(err, natsgo.ErrPermissionViolation, natsgo.ErrNoResponders) // an imported API may be incomplete
 }
 
 // unsure wraps the error of a message that may have been stored anyway. It signals this to the relay by

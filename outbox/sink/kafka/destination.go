@@ -28,8 +28,9 @@ func (c Config) destination() forRelay {
 			}
 			return destination.Broker{Kind: destination.Kafka, Hosts: destination.Hosts(strings.Join(c.Brokers, ",")), Cluster: id, OwnRoute: own}
 		},
-		Refuse: func(message store.Message) error { return checkTopic(topicOf(message.Topic)) },
-		Route:  func(message store.Outgoing) string { return "topic " + topicOf(message.Topic) },
+		Answers: func(ctx context.Context) bool { return c.clusterID(ctx) != "" },
+		Refuse:  func(message store.Message) error { return checkTopic(topicOf(message.Topic)) },
+		Route:   func(message store.Outgoing) string { return "topic " + topicOf(message.Topic) },
 	})
 }
 

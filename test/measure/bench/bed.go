@@ -36,7 +36,7 @@ func openBed(ctx context.Context, dsn string, size, claimed int, network time.Du
 	config.MaxConnIdleTime, config.MaxConnLifetime = time.Hour, time.Hour
 	config.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool { return false } // it would count as a message's trip
 	// As docs/performance.md advises; a claim need not set it then.
-	config.ConnConfig.RuntimeParams["idle_in_transaction_session_timeout"] = "45s"
+	config.ConnConfig.RuntimeParams["idle_in_transaction_session_timeout"] = "38s" // as docs/deployment.md advises
 	pool, err := pgxpool.NewWithConfig(ctx, config)
 	if err != nil {
 		return nil, fmt.Errorf("open pool: %w", err)

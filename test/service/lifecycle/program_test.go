@@ -119,7 +119,10 @@ type program struct {
 	ID, DSN, Schema string
 	Roles           []role
 
-	pool *pgxpool.Pool // optional
+	// These are optional.
+	pool   *pgxpool.Pool
+	adjust func(broker.Broker) broker.Broker
+	relays bool
 }
 
 // role is a consumer. Its unexported fields don't reach another process.
@@ -222,15 +225,18 @@ func writeDocument(ctx context.Context, db *mongo.Database, l line) error {
 	return err
 }
 
-// serve runs a relay only for the shop, so that other events stay in the outbox.
+// serve runs a relay only for the shop, or if asked to, so that other events stay in the outbox.
 func serve[Tx any](ctx context.Context, p program, log io.Writer, db oncebox.Database[Tx], write func(context.Context, Tx, line) error) error {
 	on, err := p.broker()
 	if err != nil {
 		return err
 	}
+	if p.adjust != nil {
+		on = p.adjust(on)
+	}
 	logger := slog.New(slog.NewTextHandler(log, nil))
 	isShop := p.Roles[0].Name == selling || p.Roles[0].Name == till
-	s := oncebox.New(db, oncebox.Config{Broker: on, NoSignals: true, NoSweeper: true, NoRelay: !isShop, NoMetrics: true, LookEvery: -1, Logger: logger})
+	s := oncebox.New(db, oncebox.Config{Broker: on, NoSignals: true, NoSweeper: true, NoRelay: !isShop && !p.relays, NoMetrics: true, LookEvery: -1, Logger: logger})
 	if text := p.Roles[0].unreadable; text != "" {
 		oncebox.Describe(s, oncebox.Type[Entry]{Decode: func(payload []byte) (e Entry, err error) {
 			if bytes.Contains(payload, []byte(text)) {

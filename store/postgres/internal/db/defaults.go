@@ -91,10 +91,10 @@ func ForgetDefaults(conn *pgx.Conn, tag pgconn.CommandTag) {
 }
 
 // Suits reports whether the claim can be taken as the session is: in READ COMMITTED, with a
-// limit that leaves the handler its time and frees the key not much later than asked.
+// limit that leaves the handler its time and frees the key at most a second later than asked.
 func (d Defaults) Suits(claim store.Claim) bool {
 	idle := time.Duration(d.idleMillis) * time.Millisecond
-	return d.readCommitted && !IsStrict(claim.Isolation) && claim.IdleTimeout > 0 && claim.IdleTimeout <= idle && idle <= 2*claim.IdleTimeout
+	return d.readCommitted && !IsStrict(claim.Isolation) && claim.IdleTimeout > 0 && claim.IdleTimeout <= idle && idle <= claim.IdleTimeout+time.Second
 }
 
 // Begin are the options of BEGIN for the claim.

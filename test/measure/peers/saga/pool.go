@@ -20,7 +20,7 @@ func openPool(ctx context.Context, dsn string, size int) (*pgxpool.Pool, *roundt
 	config.ConnConfig.DialFunc = trips.Dial(config.ConnConfig.DialFunc)
 	config.MaxConns, config.MaxConnIdleTime = int32(size), time.Hour
 	// Both peers want one; a transaction of oncebox need not set it then.
-	config.ConnConfig.RuntimeParams["idle_in_transaction_session_timeout"] = "45s"
+	config.ConnConfig.RuntimeParams["idle_in_transaction_session_timeout"] = "38s" // as docs/deployment.md advises
 	pool, err := pgxpool.NewWithConfig(ctx, config)
 	return pool, trips, err
 }

@@ -34,7 +34,7 @@ func (b *Bed) NewTables(ctx context.Context, tables Tables) (*pgxpool.Pool, erro
 	if tables.Lazy {
 		config.MinConns = 1
 	}
-	config.ConnConfig.RuntimeParams["idle_in_transaction_session_timeout"] = "45s" // as docs/performance.md advises
+	config.ConnConfig.RuntimeParams["idle_in_transaction_session_timeout"] = "38s" // as docs/deployment.md advises
 	config.ConnConfig.RuntimeParams["search_path"] = tables.Schema
 	trips := &b.near
 	if tables.Far {

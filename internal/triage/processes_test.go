@@ -1,0 +1,67 @@
+package triage
+
+import (
+	"encoding/json"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/traffic"
+	"github.com/oncebox/oncebox/store"
+)
+
+func TestProcesses_AreNamedWhileTheyCannotWork(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	ago := func(seconds time.Duration) time.Time { return now.Add(-seconds * time.Second) }
+	well := standing.Reader{Host: "well", Began: ago(9000), Seen: ago(60)}
+	beside := func(other standing.Reader) standing.Fact {
+		other.Host = "shop-2"
+		return standing.Fact{Alive: ago(60), Readers: []standing.Reader{well, other}}
+	}
+	const silent = `its process on "shop-2" has been silent for 1m15s: it was killed, or can't reach the database`
+	for name, c := range map[string]struct {
+		standing.Fact
+		says string
+	}{
+		"a function":              {standing.Fact{}, ""},
+		"a deployment's gap":      {standing.Fact{Alive: ago(100)}, ""},
+		"all are gone":            {standing.Fact{Alive: ago(101), Readers: []standing.Reader{{Began: ago(900), Seen: ago(101)}}}, "has had no process for 1m41s"},
+		"one is late":             {beside(standing.Reader{Began: ago(900), Seen: ago(74)}), ""},
+		"one is silent":           {beside(standing.Reader{Began: ago(900), Seen: ago(75)}), silent},
+		"of an earlier release":   {beside(standing.Reader{Seen: ago(119)}), ""},
+		"one is long gone":        {beside(standing.Reader{Began: ago(9000), Seen: ago(3600)}), ""},
+		"one has missed a look":   {beside(standing.Reader{Began: ago(900), Seen: ago(14), Failed: now}), ""},
+		"one has lost its broker": {beside(standing.Reader{Began: ago(9000), Seen: ago(7200), Failed: ago(5)}), `its process on "shop-2" has had no answer from the broker for 2h0m0s`},
+		"one is replaced":         {standing.Fact{Alive: now, Readers: []standing.Reader{{Began: ago(900), Seen: ago(80)}, {Began: ago(70), Seen: now}}}, ""},
+	} {
+		said := ""
+		for _, need := range ofProcesses("billing", c.Fact, now) {
+			said += need.What
+		}
+		require.Equal(t, c.says, said, name)
+	}
+}
+
+func TestTimeouts_AreNamedIfTheirShareHasRisen(t *testing.T) {
+	t.Parallel()
+	now := time.Unix(60_000, 0)
+	for name, c := range map[string]struct {
+		series string // in its stored form, the newest minute first
+		rises  bool
+	}{
+		"two":            {`{"failed":[2]}`, false},
+		"three":          {`{"handled":[1000],"failed":[1,1,1]}`, true},
+		"as ever":        {`{"handled":[90,0,0,0,0,0,0,0,0,0,0,0,0,0,0,9],"failed":[10,0,0,0,0,0,0,0,0,0,0,0,0,0,0,1]}`, false},
+		"a larger share": {`{"handled":[60,0,0,0,0,0,0,0,0,0,0,0,0,0,0,9],"failed":[40,0,0,0,0,0,0,0,0,0,0,0,0,0,0,1]}`, true},
+		"over":           {`{"handled":[90],"failed":[0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,50]}`, false},
+	} {
+		f := Facts{Whole: store.Overview{Now: now}}
+		require.NoError(t, json.Unmarshal([]byte(`{"minute":1000,"series":{"billing":{"failed":[9]},"`+traffic.Saga+`checkout":`+c.series+`}}`), &f.traffic))
+		needs := f.ofTimeouts()
+		require.Equal(t, c.rises, len(needs) == 1 && needs[0].Whose == "checkout", name)
+		require.LessOrEqual(t, len(needs), 1, name)
+	}
+}

@@ -1,0 +1,127 @@
+package lifecycle_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/service/sqs"
+	rabbitmq "github.com/rabbitmq/amqp091-go"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/broker/amqp"
+	"github.com/oncebox/oncebox/broker/nats"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/test/kit/brokers"
+	"github.com/oncebox/oncebox/test/kit/brokers/sqstest"
+	"github.com/oncebox/oncebox/test/kit/private"
+	"github.com/oncebox/oncebox/test/kit/wire"
+)
+
+// canLose is what a service logs of a risky topic or queue.
+const canLose = "the broker can lose messages"
+
+// limitDeliveries lets the broker drop a message after its third delivery. On RabbitMQ, the service can't see that limit.
+func (b *bed) limitDeliveries() {
+	switch b.Broker {
+	case brokers.NATS:
+		b.adjust = func(on broker.Broker) broker.Broker {
+			own := on.(nats.Broker)
+			own.Subscriber.MaxDeliver = 3
+			return own
+		}
+	case brokers.SQSFIFO:
+		dead := sqstest.NewQueue(b.t, ".fifo", nil)
+		queue, err := dead.Client.GetQueueUrl(b.t.Context(), &sqs.GetQueueUrlInput{QueueName: new(b.topic())})
+		require.NoError(b.t, err)
+		_, err = dead.Client.SetQueueAttributes(b.t.Context(), &sqs.SetQueueAttributesInput{QueueUrl: queue.QueueUrl, Attributes: map[string]string{
+			"RedrivePolicy": fmt.Sprintf(`{"deadLetterTargetArn":%q,"maxReceiveCount":3}`, dead.ARN),
+		}})
+		require.NoError(b.t, err)
+	default:
+		conn, err := rabbitmq.Dial(brokers.Environment().RabbitMQ)
+		require.NoError(b.t, err)
+		defer conn.Close()
+		channel, err := conn.Channel()
+		require.NoError(b.t, err)
+		_, err = channel.QueueDeclare(b.topic(), true, false, false, false, rabbitmq.Table{
+			"x-queue-type": "quorum", "x-delivery-limit": 2, rabbitmq.SingleActiveConsumerArg: !b.Unordered,
+		})
+		require.NoError(b.t, err)
+		b.adjust = func(on broker.Broker) broker.Broker { return amqp.Broker{URL: on.(amqp.Broker).URL} }
+	}
+}
+
+// Four processes would return the messages four times, if each gave them up.
+func TestOutage_OfAllProcessesUsesUpNoDeliveryLimit(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		in    string
+		batch int
+	}{{"UnorderedRabbitMQ", 1}, {"UnorderedRabbitMQ", 10}, {"RabbitMQ", 1}, {"UnorderedNATS", 1}, {"UnorderedNATS", 10}, {"SQS", 1}} {
+		t.Run(fmt.Sprint(c.in, c.batch), func(t *testing.T) {
+			b := setup(t, settings[c.in])
+			b.limitDeliveries()
+			var all []*process
+			var ways []*wire.Wire
+			for range 4 {
+				p, way := b.startOver(role{Name: billing, edit: func(s *oncebox.Settings) { s.Batch = c.batch }})
+				all, ways = append(all, p), append(ways, way)
+			}
+			for _, way := range ways {
+				way.Refuses.Store(true)
+			}
+			b.exec(`SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND application_name = $1`, overWire)
+			b.send(c.batch)
+			b.until("all have left, or one keeps a message that can't be returned again", func() bool {
+				logs := fmt.Sprint(all)
+				return strings.Count(logs, leaves) == len(all) || strings.Contains(logs, "keeps its messages")
+			})
+			for _, way := range ways {
+				way.Refuses.Store(false)
+			}
+			b.handlesFrom(billing, 1)
+		})
+	}
+}
+
+func TestWait_ForADependencyUsesUpNoDeliveryLimit(t *testing.T) {
+	onEach(t, "UnorderedRabbitMQ UnorderedNATS SQS", func(_ *testing.T, b *bed) {
+		b.limitDeliveries()
+		var runs atomic.Int32
+		b.start(role{Name: billing, edit: func(c *oncebox.Settings) { c.NackDelay = glance / 10 }, before: func(_ context.Context, e Entry) error {
+			if e.Number == 1 && runs.Add(1) < 6 {
+				return dedup.NotNow(net.ErrClosed)
+			}
+			return nil
+		}})
+		b.send(10)
+		b.handlesFrom(billing, 1)
+	})
+}
+
+func TestStart_WarnsOnlyOfABrokerThatCanDropAMessage(t *testing.T) {
+	onEach(t, "UnorderedNATS SQS", func(t *testing.T, b *bed) {
+		if b.Broker == brokers.SQSFIFO { // a durable would keep its setting
+			safe := b.start(role{Name: billing})
+			safe.stop()
+			require.NotContains(t, safe.String(), canLose)
+		}
+		b.limitDeliveries()
+		b.start(role{Name: billing}).says(canLose)
+	})
+}
+
+func TestStart_WarnsOfOneReplicaInACluster(t *testing.T) {
+	b := setup(t, onNATS)
+	alone := b.start(role{Name: witness})
+	_, cluster := private.JetStreams(t)
+	b.adjust = func(broker.Broker) broker.Broker { return nats.Broker{URL: cluster, Create: true} }
+	b.start(role{Name: billing}).says("one replica in a cluster")
+	require.NotContains(t, alone.String(), canLose)
+}
