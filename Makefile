@@ -211,6 +211,10 @@ mutants: .bin/gremlins ## Write slips into the product at random, and see which 
 surroundings: ## Inject database and broker faults into a small shop, and count its effects (ARGS='-only failover')
 	@go run ./test/faults/surroundings $(ARGS)
 
+.PHONY: partitions
+partitions: ## Drop packets between three processes, Postgres and a cluster of brokers; needs root on Linux (ARGS='nats:lose-postgres,cut-link')
+	@test/partitions/run.sh $(or $(ARGS),nats:lose-postgres)
+
 .PHONY: upgrade
 upgrade: ## Replace the processes of a release by those of this tree, under load (ARGS='-from COMMIT')
 	@$(ENV) -postgres -nats -- go run ./test/compat/upgrade $(ARGS)

@@ -44,7 +44,7 @@ var (
 	repo  = &layer{name: "repo", packages: "test/repo test/layers", programs: []programs.Program{programs.Git}}
 	tools = &layer{ // the tests of what tests and benchmarks are made with
 		name: "tools", servers: allServers, programs: forAll,
-		packages: `internal/testing/... test/env/... test/kit/... test/compat/tiers test/compat/upgrade/... test/measure/... test/mutants`,
+		packages: `internal/testing/... test/env/... test/kit/... test/compat/tiers test/compat/upgrade/... test/measure/... test/mutants test/partitions`,
 		guests:   map[string]string{"test/layers": "TestPortable_"},
 	}
 )
