@@ -48,6 +48,7 @@
 //	observe.go    verdicts that are reported, and not enforced
 //	observed.go   what Enforce makes of the messages that an observer has had
 //	retry.go      delays, and the breaker for an outage of the store
+//	bounded.go    deadlines for questions to the store
 //	cutoff.go     whether this process can use the store
 //	roles.go      what a store can do
 //	core.go       the configuration, and how other packages reach the engine of a consumer

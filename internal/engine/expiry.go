@@ -138,7 +138,7 @@ func (c *Core) MayHaveForgotten(ctx context.Context, since time.Time) (bool, err
 	if c.roles.Forgetting == nil {
 		return false, nil
 	}
-	until, err := c.roles.Forgetting.Forgotten(ctx, c.identity)
+	until, err := within(c, c.roles.Forgetting.Forgotten)(ctx, c.identity)
 	if err != nil {
 		return false, fmt.Errorf("consumer %s: %w", c.config.Name, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -93,8 +94,14 @@ func (p *process) faultAt(method string, kind callKind) fault {
 	return fault{}
 }
 
+// endsUnit matches the calls that a store bounds itself.
+var endsUnit = regexp.MustCompile(`\.(Rollback|Commit|CommitAndBegin|Settle)$`)
+
 // send runs a call unless a fault prevents that.
-func (p *process) send(method string, kind callKind, run func() error) (err error) {
+func (p *process) send(ctx context.Context, method string, kind callKind, run func() error) (err error) {
+	if _, has := ctx.Deadline(); !has && !p.starting.Load() && !endsUnit.MatchString(method) {
+		p.wrong("%s has no deadline, so a silent connection would hold it up for ever", method)
+	}
 	p.mu.Lock()
 	happen := p.hooks[method]
 	delete(p.hooks, method)
@@ -122,18 +129,18 @@ func (p *process) send(method string, kind callKind, run func() error) (err erro
 }
 
 // ask is send for a call with a result, which is lost with its answer.
-func ask[A any](p *process, method string, kind callKind, run func() (A, error)) (a A, _ error) {
+func ask[A any](ctx context.Context, p *process, method string, kind callKind, run func() (A, error)) (a A, _ error) {
 	var none A
-	if err := p.send(method, kind, func() (err error) { a, err = run(); return err }); err != nil {
+	if err := p.send(ctx, method, kind, func() (err error) { a, err = run(); return err }); err != nil {
 		return none, err
 	}
 	return a, nil
 }
 
 // askTwo is ask for two results.
-func askTwo[A, B any](p *process, method string, kind callKind, run func() (A, B, error)) (A, B, error) {
+func askTwo[A, B any](ctx context.Context, p *process, method string, kind callKind, run func() (A, B, error)) (A, B, error) {
 	var b, none B
-	a, err := ask(p, method, kind, func() (a A, err error) { a, b, err = run(); return a, err })
+	a, err := ask(ctx, p, method, kind, func() (a A, err error) { a, b, err = run(); return a, err })
 	if err != nil {
 		return a, none, err
 	}
@@ -145,7 +152,7 @@ type transaction interface{ Rollback(context.Context) error }
 // open is askTwo for a call that begins a transaction, which ends with a lost answer as with a lost connection.
 func open[T transaction, B any](ctx context.Context, p *process, method string, run func() (T, B, error)) (T, B, error) {
 	var opened transaction
-	tx, b, err := askTwo(p, method, writes, func() (tx T, b B, err error) { tx, b, err = run(); opened = tx; return tx, b, err })
+	tx, b, err := askTwo(ctx, p, method, writes, func() (tx T, b B, err error) { tx, b, err = run(); opened = tx; return tx, b, err })
 	if err != nil && opened != nil {
 		_ = opened.Rollback(ctx)
 	}
@@ -155,7 +162,7 @@ func open[T transaction, B any](ctx context.Context, p *process, method string, 
 // end is send for a call that ends a transaction in any case.
 func (p *process) end(ctx context.Context, tx transaction, method string, kind callKind, run func() error) error {
 	defer tx.Rollback(ctx)
-	return p.send(method, kind, run)
+	return p.send(ctx, method, kind, run)
 }
 
 // faultyStore is the store as one process sees it. It intercepts all that the engine calls.
@@ -251,42 +258,42 @@ func (u faultyRecordUnit) Rollback(ctx context.Context) error {
 }
 
 func (s faultyStore) ClaimAlso(ctx context.Context, claim store.Claim) (*store.Held, error) {
-	return ask(s.p, "Inbox.ClaimAlso", writes, func() (*store.Held, error) { return s.Store.ClaimAlso(ctx, claim) })
+	return ask(ctx, s.p, "Inbox.ClaimAlso", writes, func() (*store.Held, error) { return s.Store.ClaimAlso(ctx, claim) })
 }
 
 func (s faultyStore) Fail(ctx context.Context, failure store.Failure) (store.Settlement, error) {
-	return ask(s.p, "Inbox.Fail", writes, func() (store.Settlement, error) {
+	return ask(ctx, s.p, "Inbox.Fail", writes, func() (store.Settlement, error) {
 		s.p.counted.Add(1)
 		return s.Store.Fail(ctx, failure)
 	})
 }
 
 func (s faultyStore) Quarantine(ctx context.Context, letter store.DeadLetter) error {
-	return s.p.send("Inbox.Quarantine", writes, func() error { return s.Store.Quarantine(ctx, letter) })
+	return s.p.send(ctx, "Inbox.Quarantine", writes, func() error { return s.Store.Quarantine(ctx, letter) })
 }
 
 func (s faultyStore) Now(ctx context.Context) (time.Time, error) {
-	return ask(s.p, "Inbox.Now", reads, func() (time.Time, error) { return s.Store.Now(ctx) })
+	return ask(ctx, s.p, "Inbox.Now", reads, func() (time.Time, error) { return s.Store.Now(ctx) })
 }
 
 func (s faultyStore) Take(ctx context.Context, claim store.RecordClaim) (store.RecordLease, *store.HeldRecord, error) {
-	return askTwo(s.p, "Records.Take", writes, func() (store.RecordLease, *store.HeldRecord, error) { return s.Store.Take(ctx, claim) })
+	return askTwo(ctx, s.p, "Records.Take", writes, func() (store.RecordLease, *store.HeldRecord, error) { return s.Store.Take(ctx, claim) })
 }
 
 func (s faultyStore) Reclaim(ctx context.Context, claim store.RecordClaim, seen int64) (store.RecordLease, error) {
-	return ask(s.p, "Records.Reclaim", writes, func() (store.RecordLease, error) { return s.Store.Reclaim(ctx, claim, seen) })
+	return ask(ctx, s.p, "Records.Reclaim", writes, func() (store.RecordLease, error) { return s.Store.Reclaim(ctx, claim, seen) })
 }
 
 func (s faultyStore) Renew(ctx context.Context, claim store.RecordClaim, seen int64) (store.RecordLease, error) {
-	return ask(s.p, "Records.Renew", writes, func() (store.RecordLease, error) { return s.Store.Renew(ctx, claim, seen) })
+	return ask(ctx, s.p, "Records.Renew", writes, func() (store.RecordLease, error) { return s.Store.Renew(ctx, claim, seen) })
 }
 
 func (s faultyStore) Extend(ctx context.Context, lease store.RecordLease, length time.Duration) error {
-	return s.p.send("Records.Extend", writes, func() error { return s.Store.Extend(ctx, lease, length) })
+	return s.p.send(ctx, "Records.Extend", writes, func() error { return s.Store.Extend(ctx, lease, length) })
 }
 
 func (s faultyStore) ReleaseRecord(ctx context.Context, lease store.RecordLease, ended store.Release) error {
-	return s.p.send("Records.ReleaseRecord", writes, func() error {
+	return s.p.send(ctx, "Records.ReleaseRecord", writes, func() error {
 		err := s.Store.ReleaseRecord(ctx, lease, ended)
 		if err == nil && ended.Counted {
 			s.p.counted.Add(1)
@@ -296,7 +303,7 @@ func (s faultyStore) ReleaseRecord(ctx context.Context, lease store.RecordLease,
 }
 
 func (s faultyStore) SettleRecord(ctx context.Context, lease store.RecordLease, ending store.Ending, write func(context.Context) error) error {
-	err := s.p.send("Records.SettleRecord", commits, func() error { return s.Store.SettleRecord(ctx, lease, ending, write) })
+	err := s.p.send(ctx, "Records.SettleRecord", commits, func() error { return s.Store.SettleRecord(ctx, lease, ending, write) })
 	if err != nil && ending.Class != "" { // an intent that can't be buried has failed all the same
 		s.p.failures.Add(1)
 	}
@@ -304,53 +311,53 @@ func (s faultyStore) SettleRecord(ctx context.Context, lease store.RecordLease, 
 }
 
 func (s faultyStore) Find(ctx context.Context, id dedup.ClaimID, scope string) (*store.HeldRecord, error) {
-	return ask(s.p, "Records.Find", reads, func() (*store.HeldRecord, error) { return s.Store.Find(ctx, id, scope) })
+	return ask(ctx, s.p, "Records.Find", reads, func() (*store.HeldRecord, error) { return s.Store.Find(ctx, id, scope) })
 }
 
 func (s faultyStore) OpenCall(ctx context.Context, lease store.RecordLease, made provider.Call) (string, error) {
-	return ask(s.p, "ProviderCalls.OpenCall", writes, func() (string, error) { return s.Store.OpenCall(ctx, lease, made) })
+	return ask(ctx, s.p, "ProviderCalls.OpenCall", writes, func() (string, error) { return s.Store.OpenCall(ctx, lease, made) })
 }
 
 func (s faultyStore) CloseCall(ctx context.Context, lease store.RecordLease, made provider.Call, outcome provider.Outcome) error {
-	return s.p.send("ProviderCalls.CloseCall", writes, func() error { return s.Store.CloseCall(ctx, lease, made, outcome) })
+	return s.p.send(ctx, "ProviderCalls.CloseCall", writes, func() error { return s.Store.CloseCall(ctx, lease, made, outcome) })
 }
 
 func (s faultyStore) DismissCalls(ctx context.Context, lease store.RecordLease, who, why string) error {
-	return s.p.send("ProviderCalls.DismissCalls", writes, func() error { return s.Store.DismissCalls(ctx, lease, who, why) })
+	return s.p.send(ctx, "ProviderCalls.DismissCalls", writes, func() error { return s.Store.DismissCalls(ctx, lease, who, why) })
 }
 
 func (s faultyStore) Calls(ctx context.Context, id dedup.ClaimID) ([]store.MadeCall, error) {
-	return ask(s.p, "ProviderCalls.Calls", reads, func() ([]store.MadeCall, error) { return s.Store.Calls(ctx, id) })
+	return ask(ctx, s.p, "ProviderCalls.Calls", reads, func() ([]store.MadeCall, error) { return s.Store.Calls(ctx, id) })
 }
 
 func (s faultyStore) Resolve(ctx context.Context, asked store.Resolution, write func(context.Context) error) error {
-	return s.p.send("Resolver.Resolve", commits, func() error { return s.Store.Resolve(ctx, asked, write) })
+	return s.p.send(ctx, "Resolver.Resolve", commits, func() error { return s.Store.Resolve(ctx, asked, write) })
 }
 
 func (s faultyStore) Defer(ctx context.Context, message store.Deferred, delay time.Duration) (bool, error) {
-	return ask(s.p, "Deferring.Defer", writes, func() (bool, error) {
+	return ask(ctx, s.p, "Deferring.Defer", writes, func() (bool, error) {
 		s.p.noteDeferred(message)
 		return s.Store.Defer(ctx, message, delay)
 	})
 }
 
 func (s faultyStore) DeferAll(ctx context.Context, messages []store.Deferred) (bool, error) {
-	return ask(s.p, "BatchDeferring.DeferAll", writes, func() (bool, error) {
+	return ask(ctx, s.p, "BatchDeferring.DeferAll", writes, func() (bool, error) {
 		s.p.noteDeferred(messages...)
 		return s.Store.DeferAll(ctx, messages)
 	})
 }
 
 func (s faultyStore) TakeDeferred(ctx context.Context, of store.Retrier, limit int, lease time.Duration) ([]store.Due, time.Duration, error) {
-	return askTwo(s.p, "Deferring.TakeDeferred", writes, func() ([]store.Due, time.Duration, error) { return s.Store.TakeDeferred(ctx, of, limit, lease) })
+	return askTwo(ctx, s.p, "Deferring.TakeDeferred", writes, func() ([]store.Due, time.Duration, error) { return s.Store.TakeDeferred(ctx, of, limit, lease) })
 }
 
 func (s faultyStore) ReturnDeferred(ctx context.Context, message store.Due, delay time.Duration) error {
-	return s.p.send("Deferring.ReturnDeferred", writes, func() error { return s.Store.ReturnDeferred(ctx, message, delay) })
+	return s.p.send(ctx, "Deferring.ReturnDeferred", writes, func() error { return s.Store.ReturnDeferred(ctx, message, delay) })
 }
 
 func (s faultyStore) FinishDeferred(ctx context.Context, message store.Due) error {
-	return s.p.send("Deferring.FinishDeferred", writes, func() error {
+	return s.p.send(ctx, "Deferring.FinishDeferred", writes, func() error {
 		s.p.deferred.Delete(message.ID)
 		s.p.judgeAck(message.MessageID) // this is the ack of a retry
 		return s.Store.FinishDeferred(ctx, message)
@@ -358,49 +365,49 @@ func (s faultyStore) FinishDeferred(ctx context.Context, message store.Due) erro
 }
 
 func (s faultyStore) TendDeferred(ctx context.Context, of store.Retrier, every time.Duration, most int) (int, error) {
-	return ask(s.p, "Deferring.TendDeferred", routine, func() (int, error) { return s.Store.TendDeferred(ctx, of, every, most) })
+	return ask(ctx, s.p, "Deferring.TendDeferred", routine, func() (int, error) { return s.Store.TendDeferred(ctx, of, every, most) })
 }
 
 func (s faultyStore) BeginRuns(ctx context.Context, consumer store.Consumer, claims []dedup.ClaimID, alone bool) ([]int, error) {
-	return ask(s.p, "Marking.BeginRuns", writes, func() ([]int, error) { return s.Store.BeginRuns(ctx, consumer, claims, alone) })
+	return ask(ctx, s.p, "Marking.BeginRuns", writes, func() ([]int, error) { return s.Store.BeginRuns(ctx, consumer, claims, alone) })
 }
 
 func (s faultyStore) EndRuns(ctx context.Context, claims []dedup.ClaimID) error {
-	return s.p.send("Marking.EndRuns", writes, func() error { return s.Store.EndRuns(ctx, claims) })
+	return s.p.send(ctx, "Marking.EndRuns", writes, func() error { return s.Store.EndRuns(ctx, claims) })
 }
 
 func (s faultyStore) AppliedVersion(ctx context.Context, entity [16]byte) (int64, bool, error) {
-	return askTwo(s.p, "Versioned.AppliedVersion", reads, func() (int64, bool, error) { return s.Store.AppliedVersion(ctx, entity) })
+	return askTwo(ctx, s.p, "Versioned.AppliedVersion", reads, func() (int64, bool, error) { return s.Store.AppliedVersion(ctx, entity) })
 }
 
 func (s faultyStore) NoteStale(ctx context.Context, claim store.Claim) error {
-	return s.p.send("Staleness.NoteStale", writes, func() error { return s.Store.NoteStale(ctx, claim) })
+	return s.p.send(ctx, "Staleness.NoteStale", writes, func() error { return s.Store.NoteStale(ctx, claim) })
 }
 
 func (s faultyStore) Forgotten(ctx context.Context, consumer store.Consumer) (time.Time, error) {
-	return ask(s.p, "Forgetting.Forgotten", reads, func() (time.Time, error) { return s.Store.Forgotten(ctx, consumer) })
+	return ask(ctx, s.p, "Forgetting.Forgotten", reads, func() (time.Time, error) { return s.Store.Forgotten(ctx, consumer) })
 }
 
 func (s faultyStore) Distrusted(ctx context.Context, consumer store.Consumer) (time.Time, error) {
-	return ask(s.p, "Distrusting.Distrusted", reads, func() (time.Time, error) { return s.Store.Distrusted(ctx, consumer) })
+	return ask(ctx, s.p, "Distrusting.Distrusted", reads, func() (time.Time, error) { return s.Store.Distrusted(ctx, consumer) })
 }
 
 func (s faultyStore) Dropped(ctx context.Context, letter [16]byte) (time.Time, error) {
-	return ask(s.p, "Drops.Dropped", reads, func() (time.Time, error) { return s.Store.Dropped(ctx, letter) })
+	return ask(ctx, s.p, "Drops.Dropped", reads, func() (time.Time, error) { return s.Store.Dropped(ctx, letter) })
 }
 
 func (s faultyStore) PeekClaim(ctx context.Context, claim store.Claim) (*store.Held, time.Time, error) {
-	return askTwo(s.p, "Lifecycle.PeekClaim", reads, func() (*store.Held, time.Time, error) { return s.Store.PeekClaim(ctx, claim) })
+	return askTwo(ctx, s.p, "Lifecycle.PeekClaim", reads, func() (*store.Held, time.Time, error) { return s.Store.PeekClaim(ctx, claim) })
 }
 
 func (s faultyStore) Contracts(ctx context.Context) ([]store.Contract, error) {
-	return ask(s.p, "Contracts.Contracts", routine, func() ([]store.Contract, error) { return s.Store.Contracts(ctx) })
+	return ask(ctx, s.p, "Contracts.Contracts", routine, func() ([]store.Contract, error) { return s.Store.Contracts(ctx) })
 }
 
 func (s faultyStore) Overview(ctx context.Context) (store.Overview, error) {
-	return ask(s.p, "Watched.Overview", reads, func() (store.Overview, error) { return s.Store.Overview(ctx) })
+	return ask(ctx, s.p, "Watched.Overview", reads, func() (store.Overview, error) { return s.Store.Overview(ctx) })
 }
 
 func (s faultyStore) FindReports(ctx context.Context, consumer string, which store.ReportSet) ([]store.Reported, error) {
-	return ask(s.p, "ReportFinder.FindReports", routine, func() ([]store.Reported, error) { return s.Store.FindReports(ctx, consumer, which) })
+	return ask(ctx, s.p, "ReportFinder.FindReports", routine, func() ([]store.Reported, error) { return s.Store.FindReports(ctx, consumer, which) })
 }

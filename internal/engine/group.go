@@ -72,7 +72,7 @@ func (d *delivery) moveToBare() {
 func (c *Transactional) claimBareToo(ctx context.Context, d *delivery) error {
 	bare := d.claim
 	bare.ID = d.kind.bare.id
-	held, err := c.store.ClaimAlso(ctx, bare)
+	held, err := within(c.Core, c.store.ClaimAlso)(ctx, bare)
 	if held == nil {
 		return err
 	}

@@ -149,6 +149,8 @@ func (c calls) Waives(ctx context.Context, rule operations.Rule) (bool, error) {
 
 // isLenient reports whether the consumer keeps the rules of release a31056e4 for its calls.
 func (l *Leased) isLenient(ctx context.Context) (bool, error) {
+	ctx, cancel := l.bounded(ctx)
+	defer cancel()
 	return l.lenient.Read(ctx, l.roles, l.config.Name)
 }
 

@@ -83,6 +83,8 @@ func (c *Transactional) wasSent(ctx context.Context, of *rebuild.Lineage, d *del
 	if !of.Until.IsZero() && stamp.After(of.Until.Add(age.Skew)) {
 		return false, nil
 	}
+	ctx, cancel := c.bounded(ctx)
+	defer cancel()
 	old, unfinished := stamp.Before(of.Before), false
 	var left []rebuild.Unfinished
 	for i, name := range of.Earlier {

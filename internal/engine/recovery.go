@@ -347,6 +347,8 @@ func (l *Leased) Resolve(ctx context.Context, one store.Unresolved, ask Reconcil
 	if write != nil && swept && found.verb == store.ResolveCompleted && !mayHaveEffect(one.Calls, one.Record.Generation) { // see reconcile
 		return false, nil
 	}
+	ctx, end := l.bounded(ctx)
+	defer end()
 	err = l.roles.Resolver.Resolve(ctx, store.Resolution{
 		ClaimID: one.ClaimID, Seen: one.Record.LockVersion, Generation: one.Record.Generation,
 		Verb: found.verb, Answer: l.kept(ctx, found.answer, one.ClaimID),

@@ -63,9 +63,11 @@ func (d *delivery) cameThrough(topic string) bool {
 func (c *Core) skipForeignRedrive(ctx context.Context, d *delivery) Outcome {
 	sent := headers.ParseCopy(d.message.Metadata[headers.Redrive])
 	var fate copyFate
-	unclaimed, err := c.isUnclaimed(ctx, d)
+	asking, cancel := c.bounded(ctx)
+	defer cancel()
+	unclaimed, err := c.isUnclaimed(asking, d)
 	if unclaimed && err == nil {
-		fate, err = c.fateOf(ctx, d, sent)
+		fate, err = c.fateOf(asking, d, sent)
 	}
 	switch {
 	case err != nil && !errors.Is(err, store.ErrNoRights) && !errors.Is(err, store.ErrNoTables):

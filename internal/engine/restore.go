@@ -153,7 +153,9 @@ func (l *Leased) readCutoffs(ctx context.Context, o *owned, times age.Times) (cu
 	default:
 		cutoffs.Swept = came.Forgotten
 	}
-	read := func(ctx context.Context) (time.Time, error) { return l.roles.Distrusting.Distrusted(ctx, l.identity) }
+	read := func(ctx context.Context) (time.Time, error) {
+		return within(l.Core, l.roles.Distrusting.Distrusted)(ctx, l.identity)
+	}
 	switch {
 	case err != nil, l.roles.Distrusting == nil, !cutoffs.NeedsDistrusted(times):
 	case !cutoffs.HasSwept(times):

@@ -23,9 +23,9 @@ func (c *Core) useRoles(st *roles.Store) {
 	}
 	switch acceptsSwept := c.config.Expired == dedup.NewGeneration; {
 	case acceptsSwept && st.Distrusting != nil && !st.Narrowed:
-		c.storedCutoff = st.Distrusting.Distrusted
+		c.storedCutoff = within(c, st.Distrusting.Distrusted)
 	case !acceptsSwept && st.Forgetting != nil:
-		c.storedCutoff = st.Forgetting.Forgotten
+		c.storedCutoff = within(c, st.Forgetting.Forgotten)
 	}
 }
 

@@ -115,9 +115,9 @@ func TestGate_CatchesUpForAsLongAsItWasClosed(t *testing.T) {
 			time.Sleep(paused)
 			require.True(t, gate.IsCatchingUp())
 			gate.Set(false)
-			time.Sleep(catchUp - 1)
+			time.Sleep(catchUp - time.Nanosecond)
 			require.True(t, gate.IsCatchingUp())
-			time.Sleep(1)
+			time.Sleep(time.Nanosecond)
 			require.False(t, gate.IsCatchingUp())
 		})
 	}
