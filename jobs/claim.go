@@ -246,6 +246,8 @@ func (r *run) guarded(ctx context.Context, work func(context.Context) error) err
 // failure marks the error of the function or of its writes, by whether the run is to be tried again.
 func (r *run) failure(err error) error {
 	switch {
+	case r.writes != nil && errors.Is(err, engine.ErrBusy): // a dead machine's transaction of this run is still open
+		return dedup.NoEffect(dedup.NotNow(err))
 	case r.config.Recovery == dedup.Manual, r.last && r.store.Classify(err).Counted():
 		return dedup.Permanent(err)
 	case errors.Is(err, errors.ErrUnsupported) && !store.HasTransactions(r.store): // Settle would refuse each rerun too

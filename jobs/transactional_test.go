@@ -66,6 +66,24 @@ func TestTransactional_ARunThatIsStoppedIsRepeatedAndNeverUnknown(t *testing.T) 
 	})
 }
 
+func TestTransactional_ARunWaitsForTheTransactionOfADeadMachine(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b, at := setup(t, transactional), time.Now().Add(time.Hour)
+		id, err := dedup.NewClaimID("nightly", jobrun.WritesKey(at))
+		require.NoError(t, err)
+		open, _, err := b.Begin(t.Context(), store.Claim{ID: id, Consumer: store.Consumer{Name: "nightly", Retention: time.Hour}})
+		require.NoError(t, err)
+		defer b.start()()
+		time.Sleep(time.Hour + 20*time.Minute)
+		require.Empty(t, b.began())
+		require.NoError(t, open.Rollback(t.Context()))
+		time.Sleep(20 * time.Minute)
+		require.Equal(t, []string{"01-01 01:00"}, b.began())
+		require.Len(t, b.records(store.ChooseCompleted), 1)
+	})
+}
+
 func TestSettle_WritesThatFailAreTriedAgainLikeTheFunction(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
