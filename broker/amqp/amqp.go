@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -79,7 +80,11 @@ var codesDown = []int{rabbitmq.FrameError, rabbitmq.ChannelError, rabbitmq.Conne
 
 // onChannel calls use on a connection of its own.
 func (c *connection) onChannel(use func(*rabbitmq.Channel) error) error {
-	conn, err := rabbitmq.DialConfig(c.config.URL, c.config.Connection)
+	settings := c.config.Connection
+	if address, _ := rabbitmq.ParseURI(c.config.URL); settings.Dial == nil && address.ConnectionTimeout == 0 { // Connect has checked it
+		settings.Dial = dial
+	}
+	conn, err := rabbitmq.DialConfig(c.config.URL, settings)
 	if fault, is := errors.AsType[*rabbitmq.Error](err); is && slices.Contains(codesDown, fault.Code) {
 		return reach.Down(err)
 	} else if err != nil {
@@ -91,6 +96,15 @@ func (c *connection) onChannel(use func(*rabbitmq.Channel) error) error {
 		return err
 	}
 	return use(channel)
+}
+
+// dial is the client's default, but soon passes a silent node.
+func dial(network, address string) (net.Conn, error) {
+	conn, err := (&net.Dialer{Timeout: reach.DialTimeout}).DialContext(context.Background(), network, address)
+	if err == nil {
+		err = conn.SetDeadline(time.Now().Add(30 * time.Second)) // the client clears it after the handshake
+	}
+	return conn, err
 }
 
 func isMissing(err error) bool {

@@ -57,7 +57,7 @@ func (b Broker) Connect(ctx context.Context, service broker.Service) (broker.Con
 		return nil, errors.New("Sink.Topic: a service reads and publishes a topic under one name, or redriven messages would not return")
 	}
 	// A request has 10 s of its own at most, so a dead connection is given up within 15 s.
-	b.Options = append([]kgo.Opt{kgo.DialTimeout(5 * time.Second), kgo.RequestTimeoutOverhead(5 * time.Second)}, b.Options...)
+	b.Options = append([]kgo.Opt{kgo.DialTimeout(reach.DialTimeout), kgo.RequestTimeoutOverhead(5 * time.Second)}, b.Options...)
 	client, err := kgo.NewClient(append(slices.Clone(b.Options), kgo.SeedBrokers(seeds...))...)
 	if err != nil {
 		return nil, errors.New("Addresses or Options: invalid; an address is like localhost:9092") // the cause may show a password

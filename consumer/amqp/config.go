@@ -37,7 +37,7 @@ type Config struct {
 	// characters must be percent-encoded. The user needs the read permission on the queue. With Make, and on
 	// RabbitMQ 4.2.6 and 4.3.0, it also needs the configure permission. Required.
 	URL string
-	// Connection holds further connection settings, such as TLS and the heartbeat. Its SASL is called for each new
+	// Connection holds further connection settings, such as TLS and the heartbeat, which defaults to 6 s. Its SASL is called for each new
 	// connection, so credentials can rotate. Its Recovery must be nil: the subscriber reconnects by itself.
 	// Optional.
 	Connection amqp.Config

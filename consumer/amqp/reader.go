@@ -73,7 +73,9 @@ func (r *reader) run(ctx, stopping, patience context.Context, current *session) 
 			return
 		}
 		var err error
-		if current, err = open(stopping, r.config, (*session).resume); errors.Is(err, ErrUnordered) {
+		opening, cancel := context.WithTimeout(stopping, reopenTimeout)
+		current, err = open(opening, r.config, (*session).resume)
+		if cancel(); errors.Is(err, ErrUnordered) {
 			r.log.Fault("order", "Queue was recreated and keeps no order; its messages wait", err, nil)
 		} else if stopping.Err() == nil {
 			r.log.Broker(err)

@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/oncebox/oncebox/internal/reach"
 )
 
 const (
@@ -16,6 +19,10 @@ const (
 	consumerTag = "oncebox"
 	// openTimeout bounds connecting and looking at the queue.
 	openTimeout = 30 * time.Second
+	// reopenTimeout replaces it after a lost session. A node may never answer what it was asked while it lacked its cluster.
+	reopenTimeout = 10 * time.Second
+	// heartbeat lets the server pass a silent process's messages on after 12 to 18 s. With the client's default, that takes up to 30 s.
+	heartbeat = 6 * time.Second
 	// answerTimeout bounds the wait for the server when a session ends.
 	answerTimeout = 5 * time.Second
 )
@@ -68,7 +75,7 @@ func abortable(ctx context.Context, settings amqp.Config) (_ amqp.Config, keep f
 	dial := settings.Dial
 	if dial == nil {
 		dial = func(network, address string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, network, address)
+			return (&net.Dialer{Timeout: reach.DialTimeout}).DialContext(ctx, network, address)
 		}
 	}
 	stop := func() bool { return true }
@@ -79,6 +86,7 @@ func abortable(ctx context.Context, settings amqp.Config) (_ amqp.Config, keep f
 		}
 		return conn, err
 	}
+	settings.Heartbeat = cmp.Or(settings.Heartbeat, heartbeat)  // one in the URL comes first
 	settings.TLSClientConfig = settings.TLSClientConfig.Clone() // the client writes to it
 	return settings, func() { stop() }
 }

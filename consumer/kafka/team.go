@@ -37,7 +37,7 @@ type team struct {
 	lanes   *subscription.Lanes[inLane] // nil without Concurrency
 	owners  lastOwners
 	atGap   func(context.Context) bool // see feedback.Subscription
-	running sync.WaitGroup             // has an entry for each worker, for finishRebalance and for watchTopic
+	running sync.WaitGroup             // has an entry for each worker, and for each goroutine of run
 
 	mu      sync.Mutex // guards workers
 	workers map[int32]*worker
@@ -54,12 +54,21 @@ func newTeam(config Config, topic string, output *subscription.Output) *team {
 	return t
 }
 
+// leadersEvery is how often the client asks for the partitions' leaders. One that has lost its cluster answers each fetch with nothing,
+// so the client would stay with it for 5 minutes.
+const leadersEvery = 10 * time.Second
+
 // run delivers records until stopping is done, waits for the running handlers while still a member, and leaves the
 // group, which makes revoked commit their acks. end aborts the client.
 func (t *team) run(ctx, stopping, patience context.Context, client *kgo.Client, end context.CancelFunc) {
 	defer end()
 	t.running.Go(func() { t.finishRebalance(stopping, client) })
 	t.running.Go(func() { t.watchTopic(stopping, client) })
+	t.running.Go(func() {
+		for deadline.Sleep(stopping, leadersEvery) {
+			client.ForceMetadataRefresh()
+		}
+	})
 	for stopping.Err() == nil {
 		fetched := client.PollFetches(stopping)
 		fetched.EachPartition(func(from kgo.FetchTopicPartition) {

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/outbox"
-	"github.com/oncebox/oncebox/test/kit/private"
+	"github.com/oncebox/oncebox/test/kit/ownnats"
 )
 
 func TestJetStream_AStreamThatConfirmsNothingIsNamedBeforeItGetsAnything(t *testing.T) {
@@ -150,7 +150,7 @@ func TestJetStream_ALateTakeOverDoublesNothingInAStreamThatWasRestored(t *testin
 // An account may store a subject under another name, or let another account have it.
 func TestJetStream_TheStreamThatConfirmsCounts(t *testing.T) {
 	t.Parallel()
-	running := private.JetStream(t, func(o *server.Options) {
+	running := ownnats.JetStream(t, func(o *server.Options) {
 		relay, other := server.NewAccount("RELAY"), server.NewAccount("OTHER")
 		require.NoError(t, relay.AddMapping("orders", "stored.orders"))
 		o.Accounts = []*server.Account{relay, other}

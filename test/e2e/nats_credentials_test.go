@@ -19,7 +19,7 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/jetstream"
 	"github.com/oncebox/oncebox/store/memory"
-	"github.com/oncebox/oncebox/test/kit/private"
+	"github.com/oncebox/oncebox/test/kit/ownnats"
 )
 
 // docsConnect connects as docs/brokers/nats.md says.
@@ -97,7 +97,7 @@ func TestNATS_RelayAndWorkerOutliveAPasswordThatIsChangedOnTheServerFirst(t *tes
 		var wanted, known password
 		wanted.Store("first")
 		known.Store("first")
-		running := private.JetStream(t, func(o *server.Options) { o.CustomClientAuthentication = &wanted })
+		running := ownnats.JetStream(t, func(o *server.Options) { o.CustomClientAuthentication = &wanted })
 		conn := docsConnect(t, running.ClientURL(), natsgo.UserInfoHandler(known.login))
 		return outlives(t, conn, func() {
 			wanted.Store("second")
@@ -130,7 +130,7 @@ func TestNATS_RelayAndWorkerOutliveACredentialsFileThatHasExpired(t *testing.T) 
 			require.NoError(t, err)
 			require.NoError(t, resolver.Store(id, encoded))
 		}
-		running := private.JetStream(t, func(o *server.Options) {
+		running := ownnats.JetStream(t, func(o *server.Options) {
 			o.TrustedKeys, o.AccountResolver, o.SystemAccount = []string{operatorID}, resolver, systemID
 		})
 		path := filepath.Join(t.TempDir(), "service.creds")

@@ -16,7 +16,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/nats"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store/postgres"
-	"github.com/oncebox/oncebox/test/kit/private"
+	"github.com/oncebox/oncebox/test/kit/ownnats"
 )
 
 func TestNATS_LanesKeepOrderPerKeyThroughFailures(t *testing.T) {
@@ -325,7 +325,7 @@ func TestNATS_OrderNeedsTwoMoreRights(t *testing.T) {
 // The test answers in the place of JetStream, with an older level.
 func TestNATS_OrderIsRefusedOnAServerThatCannotReset(t *testing.T) {
 	t.Parallel()
-	running := private.JetStream(t, func(o *server.Options) { o.JetStream = false })
+	running := ownnats.JetStream(t, func(o *server.Options) { o.JetStream = false })
 	conn, err := natsgo.Connect(running.ClientURL())
 	require.NoError(t, err)
 	t.Cleanup(conn.Close)

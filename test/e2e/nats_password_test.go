@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer/nats"
-	"github.com/oncebox/oncebox/test/kit/private"
+	"github.com/oncebox/oncebox/test/kit/ownnats"
 )
 
 // doorman lets clients in, or counts those that it refuses.
@@ -32,7 +32,7 @@ func TestNATS_ASubscriptionOutlivesAPasswordThatIsWrongForAWhile(t *testing.T) {
 	t.Parallel()
 	door, store, port := &doorman{}, t.TempDir(), server.RANDOM_PORT
 	start := func() *server.Server {
-		return private.JetStream(t, func(o *server.Options) { o.StoreDir, o.Port, o.CustomClientAuthentication = store, port, door })
+		return ownnats.JetStream(t, func(o *server.Options) { o.StoreDir, o.Port, o.CustomClientAuthentication = store, port, door })
 	}
 	before := start()
 	b := setupJetStreamSink(t, before.ClientURL())

@@ -18,7 +18,7 @@ import (
 	"github.com/oncebox/oncebox/internal/testing/timers"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store/memory"
-	"github.com/oncebox/oncebox/test/kit/private"
+	"github.com/oncebox/oncebox/test/kit/ownnats"
 )
 
 // documentedRights are the subjects that docs/brokers/nats.md grants to a relay or a worker.
@@ -44,7 +44,7 @@ func without(subjects []string, one string) []string {
 func startOrders(t *testing.T, users ...*server.User) (url string, orders ordersStream) {
 	t.Helper()
 	users = append(users, grant("owner", ">"))
-	running := private.JetStream(t, func(o *server.Options) { o.Users = users })
+	running := ownnats.JetStream(t, func(o *server.Options) { o.Users = users })
 	owner, err := natsgo.Connect(running.ClientURL(), natsgo.UserInfo("owner", "owner"))
 	require.NoError(t, err)
 	t.Cleanup(owner.Close)

@@ -21,6 +21,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/amqp"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/destination"
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/amqp"
 	"github.com/oncebox/oncebox/store"
@@ -270,4 +271,16 @@ func TestAMQPSink_ABrokerThatIsAwayIsAnOutageAndIsFoundAgain(t *testing.T) {
 	require.Equal(t, []string{"1", "2"}, to.payloads(), "what was confirmed is kept")
 	to.Close()
 	require.ErrorIs(t, to.publish(to.to("a", "4"))[0], outbox.ErrOutage)
+}
+
+func TestAMQPSink_DoesNotTakeASilentConnectionForAnAnswer(t *testing.T) {
+	t.Parallel()
+	way := new(cable)
+	answers := destination.Behind(openRabbitSink(t, rabbitURL(), nil, func(c *sink.Config) { c.Connection.Dial = way.dial }).Sink).Answers
+	t.Cleanup(way.cut)
+	require.True(t, answers(t.Context()))
+	way.dead.Store(true)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	require.False(t, answers(ctx))
 }

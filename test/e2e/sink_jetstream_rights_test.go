@@ -11,7 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/test/kit/private"
+	"github.com/oncebox/oncebox/test/kit/ownnats"
 )
 
 // grant is a user that may publish to these subjects only.
@@ -23,7 +23,7 @@ func grant(name string, subjects ...string) *server.User {
 
 func TestJetStream_ForbiddenSubjectsHoldUpNothingElseAndAreNamed(t *testing.T) {
 	t.Parallel()
-	running := private.JetStream(t, func(o *server.Options) {
+	running := ownnats.JetStream(t, func(o *server.Options) {
 		o.Users = []*server.User{
 			grant("owner", ">"),
 			grant("relay", "OPEN.>", "QUEUE.>", "UNREAD.>", "$JS.API.STREAM.NAMES", "$JS.API.STREAM.INFO.*", // as the docs say
@@ -68,7 +68,7 @@ func TestJetStream_ForbiddenSubjectsHoldUpNothingElseAndAreNamed(t *testing.T) {
 func TestJetStream_WhatWasSentBeforeItsSubjectWasForbiddenMayBePublished(t *testing.T) {
 	t.Parallel()
 	options := &server.Options{}
-	running := private.JetStream(t, func(o *server.Options) {
+	running := ownnats.JetStream(t, func(o *server.Options) {
 		o.Users = []*server.User{grant("relay", ">")}
 		options = o
 	})

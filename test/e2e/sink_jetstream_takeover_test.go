@@ -15,7 +15,7 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/jetstream"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/test/kit/private"
+	"github.com/oncebox/oncebox/test/kit/ownnats"
 )
 
 // brief is how long a server knows ids in these tests.
@@ -111,7 +111,7 @@ func TestJetStream_ALateTakeOverLeavesTheLastValueTheLast(t *testing.T) {
 
 func TestJetStream_WhatTwoRelaysSendAtOnceIsStoredOnceAndFailsForNone(t *testing.T) {
 	t.Parallel()
-	_, url := private.JetStreams(t)
+	_, url := ownnats.JetStreams(t)
 	b := setupJetStreamSink(t, url)
 	var replicated jetstream.Stream
 	require.Eventually(t, func() (made bool) { // the servers elect a leader first
@@ -141,7 +141,7 @@ func TestJetStream_WhatTwoRelaysSendAtOnceIsStoredOnceAndFailsForNone(t *testing
 // An outage may last longer than the server knows ids.
 func TestJetStream_AnAnswerThatIsLostDoublesNothingAndConcernsNoOtherStream(t *testing.T) {
 	t.Parallel()
-	running := private.JetStream(t, func(o *server.Options) {
+	running := ownnats.JetStream(t, func(o *server.Options) {
 		o.Users = []*server.User{grant("owner", ">"), grant("relay", "SILENT.>", "OPEN.>", "$JS.API.STREAM.NAMES", "$JS.API.*.*.SILENT", "$JS.API.CONSUMER.*.SILENT.>", "$JS.API.CONSUMER.MSG.NEXT.SILENT.>")}
 	})
 	b := setupJetStreamSink(t, running.ClientURL(), natsgo.UserInfo("owner", "owner"))

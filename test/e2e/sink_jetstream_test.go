@@ -16,7 +16,7 @@ import (
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
-	"github.com/oncebox/oncebox/test/kit/private"
+	"github.com/oncebox/oncebox/test/kit/ownnats"
 )
 
 func TestJetStream_AFullStreamOrOneThatIsClosedIsNoFaultOfItsMessages(t *testing.T) {
@@ -87,7 +87,7 @@ func TestJetStream_ATopicThatIsNoSubjectHoldsUpNothingElse(t *testing.T) {
 func TestJetStream_StreamsThatTakeNothingHoldUpNoOtherAndLoseNothing(t *testing.T) {
 	t.Parallel()
 	options := &server.Options{}
-	running := private.JetStream(t, func(o *server.Options) {
+	running := ownnats.JetStream(t, func(o *server.Options) {
 		o.Users = []*server.User{grant("owner", ">"), grant("relay", "$JS.API.>", "OPEN.>", "FULL.>", "MISSING.>")}
 		options = o
 	})
@@ -139,7 +139,7 @@ func TestJetStream_StreamsThatTakeNothingHoldUpNoOtherAndLoseNothing(t *testing.
 
 func TestJetStream_ABusyStreamIsNoFaultOfItsMessages(t *testing.T) {
 	t.Parallel()
-	running := private.JetStream(t, func(o *server.Options) { o.StreamMaxBufferedMsgs = 8 })
+	running := ownnats.JetStream(t, func(o *server.Options) { o.StreamMaxBufferedMsgs = 8 })
 	b := setupJetStreamSink(t, running.ClientURL())
 	busy := b.stream(b.name, nil)
 	left := make([]store.Outgoing, 500)
@@ -165,7 +165,7 @@ func TestJetStream_ABusyStreamIsNoFaultOfItsMessages(t *testing.T) {
 
 func TestJetStream_AFullAccountIsNoFaultOfItsMessages(t *testing.T) {
 	t.Parallel()
-	running := private.JetStream(t, func(*server.Options) {})
+	running := ownnats.JetStream(t, func(*server.Options) {})
 	require.NoError(t, running.GlobalAccount().UpdateJetStreamLimits(map[string]server.JetStreamAccountLimits{
 		"": {MaxMemory: 3000, MaxStore: 1 << 20, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1, MemoryMaxStreamBytes: -1, StoreMaxStreamBytes: -1},
 	}))

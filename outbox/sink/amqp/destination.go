@@ -17,8 +17,7 @@ type forRelay = destination.Handle
 
 // destination tells where the sink publishes.
 func (s *Sink) destination() forRelay {
-	answers := func(ctx context.Context) bool { return s.name(ctx).Node != "" }
-	return destination.HandleOf(destination.Sink{Name: s.name, Answers: answers, Refuse: refuse, Route: func(message store.Outgoing) string {
+	return destination.HandleOf(destination.Sink{Name: s.name, Answers: s.answers, Refuse: refuse, Route: func(message store.Outgoing) string {
 		exchange, routingKey := s.config.Route(message)
 		return fmt.Sprintf("exchange %q, routing key %q", exchange, routingKey)
 	}})
@@ -28,19 +27,29 @@ func (s *Sink) destination() forRelay {
 func (s *Sink) name(ctx context.Context) destination.Broker {
 	address, _ := amqp.ParseURI(s.config.URL) // New has checked it
 	found := destination.Broker{Kind: destination.RabbitMQ, Hosts: destination.Hosts(s.config.URL), Space: cmp.Or(s.config.Connection.Vhost, address.Vhost), OwnRoute: true}
-	said := make(chan string, 1)
-	go func() { // the client takes no context
-		defer close(said)
-		if current, err := s.session(); err == nil {
-			name, _ := current.conn.Properties["cluster_name"].(string)
-			said <- name
-		}
-	}()
-	select {
-	case found.Node = <-said:
-	case <-ctx.Done():
+	if current, err := s.session(ctx); err == nil {
+		found.Node, _ = current.conn.Properties["cluster_name"].(string)
 	}
 	return found
+}
+
+// answers opens a channel, since a dead connection looks open until its third heartbeat.
+func (s *Sink) answers(ctx context.Context) bool {
+	current, err := s.session(ctx)
+	if err != nil {
+		return false
+	}
+	said := make(chan bool, 1)
+	go func() { // the client takes no context
+		channel, err := current.conn.Channel()
+		said <- err == nil && channel.Close() == nil
+	}()
+	select {
+	case answered := <-said:
+		return answered
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // refuse rejects headers that RabbitMQ reserves, and properties that are too long.

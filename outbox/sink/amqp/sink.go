@@ -62,7 +62,7 @@ func (s *Sink) Publish(ctx context.Context, page outbox.Page) []error {
 			<-s.room
 			answer(err)
 		}
-		current, err := s.session()
+		current, err := s.session(ctx)
 		if err != nil {
 			away = err
 			done(err)
@@ -73,18 +73,20 @@ func (s *Sink) Publish(ctx context.Context, page outbox.Page) []error {
 }
 
 // session returns the current connection, or opens a new one. Concurrent callers share one attempt.
-func (s *Sink) session() (*session, error) {
+func (s *Sink) session(ctx context.Context) (*session, error) {
 	s.mu.Lock()
 	current := s.current
 	s.mu.Unlock()
 	if current != nil && !current.conn.IsClosed() {
 		return current, nil
 	}
-	opened, err, _ := s.opening.Do("", func() (any, error) { return s.reopen(current) })
-	if err != nil {
-		return nil, err
+	select {
+	case <-ctx.Done(): // the client takes no context
+		return nil, fmt.Errorf("%w: connect: %w", outbox.ErrOutage, ctx.Err())
+	case opened := <-s.opening.DoChan("", func() (any, error) { return s.reopen(current) }):
+		current, _ = opened.Val.(*session)
+		return current, opened.Err
 	}
-	return opened.(*session), nil
 }
 
 func (s *Sink) reopen(former *session) (*session, error) {

@@ -130,7 +130,7 @@ func (s *Sink) whyNoStream(ctx context.Context, subject string) error {
 	case err == nil && name == "":
 		err = errNoStream
 	case err == nil:
-		err = fmt.Errorf("stream %s does not answer", name)
+		err = fmt.Errorf("stream %s does not answer through the server %s, as when it elects a leader", name, s.js.Conn().ConnectedAddr())
 	case !errors.Is(err, natsgo.ErrPermissionViolation):
 		return fmt.Errorf("%w: look for stream: %w", outbox.ErrOutage, err)
 	}

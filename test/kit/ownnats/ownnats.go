@@ -1,4 +1,5 @@
-package private
+// Package ownnats starts servers of NATS that belong to one test. It links no other broker's client.
+package ownnats
 
 import (
 	"fmt"
