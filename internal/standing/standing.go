@@ -19,8 +19,8 @@ const (
 	currentFor = 5 * IdleEvery / 2
 	// DownAfter is how long a consumer may give no sign of life. Those of several processes can be 90 s apart.
 	DownAfter = 100 * time.Second
-	// missedAfter is how long a process may not look, and missedFor how long one stays listed that has gone silent.
-	missedAfter, missedFor = IdleEvery + BusyEvery, time.Hour
+	// missedAfter is how long a process may not look, and beatWithin how long if it beats. One that has gone silent is listed for missedFor.
+	missedAfter, beatWithin, missedFor = IdleEvery + BusyEvery, 35 * time.Second, time.Hour
 	// mostReaders bounds the size of a fact.
 	mostReaders = 32
 )
@@ -66,17 +66,22 @@ type Reader struct {
 	Seen   time.Time `json:"seen"`
 	Began  time.Time `json:"began,omitzero"`
 	Failed time.Time `json:"failed,omitzero"`
+	// Failures counts the looks since Seen.
+	Failures int `json:"failures,omitempty"`
+	// Beats means that it looks again within BusyEvery. A process does so for one of its consumers, while others run that too.
+	Beats bool `json:"beats,omitempty"`
 }
 
-// LacksBroker reports whether the process runs, and its broker has not answered it for a while.
+// LacksBroker reports whether the process runs, and its broker has not answered it twice in a row. One look may meet an election.
 func (r Reader) LacksBroker(now time.Time) bool {
-	return r.Failed.Sub(r.Seen) >= BusyEvery && now.Sub(r.Failed) < missedAfter
+	return r.Failures > 1 && now.Sub(r.Failed) < missedAfter
 }
 
 // Misses reports whether a process has gone silent without stopping, and none has started since that could be its replacement.
 func (f Fact) Misses(process Reader, now time.Time) bool {
 	silent := min(now.Sub(process.Seen), now.Sub(process.Failed))
-	return !process.Began.IsZero() && silent >= missedAfter && silent < missedFor &&
+	isLate := silent >= missedAfter || process.Beats && process.Failed.IsZero() && silent >= beatWithin
+	return !process.Began.IsZero() && isLate && silent < missedFor &&
 		!slices.ContainsFunc(f.Readers, func(other Reader) bool { return other.Began.After(process.Seen) })
 }
 
@@ -189,9 +194,9 @@ func (f *Fact) Enter(look Look) horizon.Gap {
 // SetReader enters or removes a process at the time At, and forgets those that have ended.
 func (f *Fact) SetReader(process Reader, reads bool) {
 	f.Readers = slices.DeleteFunc(slices.Clone(f.Readers), func(one Reader) bool {
-		return one.ID == process.ID || f.At.Sub(one.Seen) >= currentFor && !one.LacksBroker(f.At) && !f.Misses(one, f.At)
+		return one.ID == process.ID || f.At.Sub(one.Seen) >= currentFor && f.At.Sub(one.Failed) >= missedAfter && !f.Misses(one, f.At)
 	})
-	if process.Seen = f.At; reads {
+	if process.Seen, process.Beats = f.At, process.Beats && len(f.Readers) > 0; reads {
 		f.Readers = append(f.Readers[max(len(f.Readers)+1-mostReaders, 0):], process)
 	}
 }
@@ -200,6 +205,7 @@ func (f *Fact) SetReader(process Reader, reads bool) {
 func (f *Fact) Fail(process Reader, now time.Time) {
 	if i := slices.IndexFunc(f.Readers, func(one Reader) bool { return one.ID == process.ID }); i >= 0 {
 		f.Readers[i].Failed = now
+		f.Readers[i].Failures++
 	}
 }
 

@@ -12,16 +12,20 @@ import (
 	"github.com/oncebox/oncebox/internal/traffic"
 )
 
-// ofProcesses finds a consumer that has no process, or else those of its processes that can't work.
-func ofProcesses(name string, fact standing.Fact, now time.Time) (needs []Need) {
+// ofProcesses finds a consumer that has no process, or else those of its processes that can't work. named has the IDs of those
+// that are listed for another consumer.
+func ofProcesses(name string, fact standing.Fact, now time.Time, named map[string]bool) (needs []Need) {
 	if fact.IsDown(now) {
 		return []Need{NoProcess.state(name, fact.Alive, Age(now.Sub(fact.Alive)))}
 	}
 	for _, one := range fact.Readers {
 		switch since := Age(now.Sub(one.Seen)); {
+		case named[one.ID]:
 		case one.LacksBroker(now):
+			named[one.ID] = true
 			needs = append(needs, CutOff.state(name, one.Seen, one.Host, "has had no answer from the broker for "+since))
 		case fact.Misses(one, now):
+			named[one.ID] = true
 			needs = append(needs, CutOff.state(name, one.Seen, one.Host, "has been silent for "+since+": it was killed, or can't reach the database"))
 		}
 	}

@@ -2,6 +2,7 @@ package triage
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,7 +19,7 @@ func TestProcesses_AreNamedWhileTheyCannotWork(t *testing.T) {
 	ago := func(seconds time.Duration) time.Time { return now.Add(-seconds * time.Second) }
 	well := standing.Reader{Host: "well", Began: ago(9000), Seen: ago(60)}
 	beside := func(other standing.Reader) standing.Fact {
-		other.Host = "shop-2"
+		other.ID, other.Host = "2", "shop-2"
 		return standing.Fact{Alive: ago(60), Readers: []standing.Reader{well, other}}
 	}
 	const silent = `its process on "shop-2" has been silent for 1m15s: it was killed, or can't reach the database`
@@ -31,15 +32,20 @@ func TestProcesses_AreNamedWhileTheyCannotWork(t *testing.T) {
 		"all are gone":            {standing.Fact{Alive: ago(101), Readers: []standing.Reader{{Began: ago(900), Seen: ago(101)}}}, "has had no process for 1m41s"},
 		"one is late":             {beside(standing.Reader{Began: ago(900), Seen: ago(74)}), ""},
 		"one is silent":           {beside(standing.Reader{Began: ago(900), Seen: ago(75)}), silent},
+		"one's beat is late":      {beside(standing.Reader{Began: ago(900), Seen: ago(34), Beats: true}), ""},
+		"one has stopped beating": {beside(standing.Reader{Began: ago(900), Seen: ago(35), Beats: true}), strings.Replace(silent, "1m15s", "35s", 1)},
 		"of an earlier release":   {beside(standing.Reader{Seen: ago(119)}), ""},
 		"one is long gone":        {beside(standing.Reader{Began: ago(9000), Seen: ago(3600)}), ""},
-		"one has missed a look":   {beside(standing.Reader{Began: ago(900), Seen: ago(14), Failed: now}), ""},
-		"one has lost its broker": {beside(standing.Reader{Began: ago(9000), Seen: ago(7200), Failed: ago(5)}), `its process on "shop-2" has had no answer from the broker for 2h0m0s`},
+		"one has missed a look":   {beside(standing.Reader{Began: ago(900), Seen: ago(60), Failed: now, Failures: 1}), ""},
+		"one has lost its broker": {beside(standing.Reader{Began: ago(9000), Seen: ago(7200), Failed: ago(5), Failures: 2}), `its process on "shop-2" has had no answer from the broker for 2h0m0s`},
 		"one is replaced":         {standing.Fact{Alive: now, Readers: []standing.Reader{{Began: ago(900), Seen: ago(80)}, {Began: ago(70), Seen: now}}}, ""},
 	} {
-		said := ""
-		for _, need := range ofProcesses("billing", c.Fact, now) {
+		said, named := "", make(map[string]bool)
+		for _, need := range ofProcesses("billing", c.Fact, now, named) {
 			said += need.What
+		}
+		for _, need := range ofProcesses("mailer", c.Fact, now, named) {
+			require.Equal(t, NoProcess, need.Kind, "a process is named once")
 		}
 		require.Equal(t, c.says, said, name)
 	}

@@ -3,6 +3,7 @@ package triage
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -85,6 +86,7 @@ func (f Facts) oldestUnread(consumer string) (at time.Time, known bool) {
 }
 
 func (f Facts) ofStandings() (needs []Need) {
+	named := make(map[string]bool)
 	names := make(map[string]bool)
 	for _, one := range f.Whole.Consumers {
 		names[one.Name] = true
@@ -99,14 +101,14 @@ func (f Facts) ofStandings() (needs []Need) {
 			needs = append(needs, f.ofHeld(name, fact))
 		}
 	}
-	for name := range names {
+	for _, name := range slices.Sorted(maps.Keys(names)) { // so that a process is always named for the same consumer
 		if f.Pauses.Has(name) || IsRetired(f.Reports, name) && !f.Standings[name].IsCurrent(f.Whole.Now) {
 			continue
 		}
 		if lag, known := f.LagOf(name); known && Lagging.exceeded(lag) {
 			needs = append(needs, Lagging.state(name, time.Time{}, Age(lag)))
 		}
-		needs = slices.Concat(needs, f.ofBacklog(name), ofProcesses(name, f.Standings[name], f.Whole.Now))
+		needs = slices.Concat(needs, f.ofBacklog(name), ofProcesses(name, f.Standings[name], f.Whole.Now, named))
 	}
 	return needs
 }

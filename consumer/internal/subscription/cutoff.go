@@ -55,6 +55,13 @@ func (o *Output) runUntilCutOff(ctx, stopping, patience context.Context, run Run
 	reading, stop := context.WithCancel(stopping)
 	var watching sync.WaitGroup
 	watching.Go(func() {
+		for o.gate != nil && reading.Err() == nil { // a paused consumer has no deliveries, and could not learn that it is resumed
+			o.gate.AwaitClosed(reading, 0)
+			o.doubt()
+			deadline.Sleep(reading, wellFor)
+		}
+	})
+	watching.Go(func() {
 		if !o.awaitCutOff(reading) {
 			return
 		}
@@ -71,7 +78,7 @@ func (o *Output) runUntilCutOff(ctx, stopping, patience context.Context, run Run
 	return errors.Is(context.Cause(ctx), feedback.ErrCutOff)
 }
 
-// awaitCutOff asks the store only after a delivery was slow or nacked. It reports false if ctx has ended.
+// awaitCutOff asks the store only in a pause, and after a delivery was slow or nacked. It reports false if ctx has ended.
 func (o *Output) awaitCutOff(ctx context.Context) bool {
 	for {
 		select {

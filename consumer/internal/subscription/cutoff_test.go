@@ -22,12 +22,15 @@ type owner struct {
 	opened, asked atomic.Int32
 	became        chan subscription.Outcome
 	messages      <-chan *message.Message
+	gate          *feedback.Gate
 }
 
 func newOwner(t *testing.T) *owner {
 	o, set := &owner{became: make(chan subscription.Outcome, 10)}, subscription.NewSet(time.Second)
 	told := feedback.Subscription{Logger: slog.New(slog.DiscardHandler), CanUseStore: func(context.Context) bool { o.asked.Add(1); return !o.cut.Load() }}
 	var err error
+	o.gate = feedback.NewGate()
+	told.Gate = o.gate
 	o.messages, err = set.Start(feedback.WithSubscription(t.Context(), told), func(_ context.Context, output *subscription.Output) (subscription.Run, error) {
 		o.opened.Add(1)
 		output.StayWhile(o.stays.Load)
@@ -104,6 +107,23 @@ func TestCutOff_WaitsWhileTheBrokerWouldDropAMessage(t *testing.T) {
 		o.stays.Store(false)
 		pass(2 * time.Second)
 		require.Len(t, o.became, 1)
+	})
+}
+
+func TestCutOff_InAPauseLeavesToo(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		o := newOwner(t)
+		(<-o.messages).Ack()
+		pass(time.Minute)
+		o.gate.Set(true)
+		pass(time.Minute)
+		require.EqualValues(t, 1, o.opened.Load())
+		o.cut.Store(true)
+		pass(16 * time.Second)
+		o.cut.Store(false)
+		pass(2 * time.Second)
+		require.EqualValues(t, 2, o.opened.Load())
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"log/slog"
+	mathrand "math/rand/v2"
 	"os"
 	"strings"
 	"sync"
@@ -85,7 +86,7 @@ func (p *positions) lookWith(read reading) {
 }
 
 // KeepPositions keeps the facts current until ctx ends. It also logs the progress of each rebuild, until that has caught up.
-// While all consumers are idle, it looks only after each sign of life, which has read the contracts anyway.
+// While all consumers are idle and have no other process, it looks only after each sign of life, which has read the contracts anyway.
 func (r *Deployment) KeepPositions(ctx context.Context) {
 	caughtUp, replayed, busy := make(map[*Consumer]bool), make(map[*Consumer]bool), time.Second
 	for again := time.After(busy); r.positions.broker != nil; {
@@ -104,7 +105,7 @@ func (r *Deployment) KeepPositions(ctx context.Context) {
 		busy, again = min(2*busy, standing.BusyEvery), nil
 		for _, one := range r.Consumers {
 			fact := facts[one.Name]
-			if !fact.IsIdle() {
+			if !fact.IsIdle() || len(fact.Readers) > 1 || busy <= 4*time.Second { // others may have started with this one
 				again = time.After(busy)
 			}
 			if one.Outset.Rebuilds != "" && !caughtUp[one] {
@@ -161,7 +162,9 @@ func (r *Deployment) look(ctx context.Context, st *roles.Store, why occasion, re
 		isLate := asking.Err() != nil
 		cancel()
 		if errors.Is(err, store.ErrConflict) && conflicts < mostConflicts { // another process has looked, or an operator has answered
-			conflicts, isRead = conflicts+1, false
+			if conflicts, isRead = conflicts+1, false; why == running && conflicts > 1 { // one that never wins would pass for silent
+				deadline.Sleep(ctx, mathrand.N(lookGap<<conflicts))
+			}
 			continue
 		}
 		if one.sight(facts, asked, why, isRead && read.all.unkept != nil); err != nil {
@@ -193,12 +196,13 @@ func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, 
 	}
 	r.positions.began.Do(func() { r.positions.process.Began = now })
 	look, process := standing.Look{At: now, Paused: c.Gate.IsClosed()}, r.positions.process
+	process.Beats = why == running && c == r.Consumers[0]
 	seen, isSame := all.of(c.Name).Seen(), fact.Topic == c.Terms.Topic && fact.Group == c.Terms.Group
 	switch {
 	case !isSame, why == starting && fact.IsOutdatedBy(seen):
 		fact = standing.Fact{Topic: c.Terms.Topic, Group: c.Terms.Group, Loss: fact.Loss, Sagas: fact.Sagas, Remade: fact.Remade && isSame}
 		look.KeptUp = now.Sub(seen) < deployedWithin
-	case why == running && fact.Paused == look.Paused && fact.Serves(process, now):
+	case why == running && fact.Paused == look.Paused && !process.Beats && fact.Serves(process, now):
 		facts[c.Name] = fact
 		return nil
 	}

@@ -43,9 +43,15 @@ func (r *Deployment) RenewOnce(ctx context.Context) {
 func (r *Deployment) SignOff(ctx context.Context) {
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), noticeWithin)
 	defer cancel()
-	r.look(last, r.Apart, stopped, reading{}, r.Consumers...)
+	looked := r.look(last, r.Apart, stopped, reading{}, r.Consumers...)
 	r.amend(context.WithoutCancel(ctx), noticeWithin, func(ctx context.Context, all contracts, now time.Time) error {
-		return r.changeOwn(ctx, all, func(c *contract.Contract, w *Consumer) { c.Stop(w.Terms, now) })
+		err := r.changeOwn(ctx, all, func(c *contract.Contract, w *Consumer) { c.Stop(w.Terms, now) })
+		for _, one := range r.Consumers {
+			if _, has := looked[one.Name]; !has && r.positions.broker != nil { // without its broker too, or it would pass for silent
+				_, _, _ = standing.Of(one.Name).Change(ctx, r.Apart.Contracts, func(f *standing.Fact) error { f.SetReader(r.positions.process, false); return nil })
+			}
+		}
+		return err
 	})
 }
 

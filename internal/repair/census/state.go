@@ -24,7 +24,7 @@ func (c *Consumer) State(now time.Time) string {
 	switch last := c.Contract.Last(); {
 	case !c.PausedAt.IsZero():
 		return Paused
-	case c.Runs(now) && !c.Standing.IsDown(now):
+	case c.Runs(now) && !c.Standing.IsDown(now), c.Standing.IsFresh(now): // one of several processes may have stopped
 		return Running
 	case c.IsRetired():
 		return Retired

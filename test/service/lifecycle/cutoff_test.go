@@ -23,10 +23,14 @@ import (
 	"github.com/oncebox/oncebox/broker/amqp"
 	"github.com/oncebox/oncebox/broker/kafka"
 	"github.com/oncebox/oncebox/broker/nats"
+	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/kit/brokers"
-	"github.com/oncebox/oncebox/test/kit/private"
+	"github.com/oncebox/oncebox/test/kit/ownnats"
 	"github.com/oncebox/oncebox/test/kit/wire"
 )
 
@@ -98,6 +102,44 @@ func TestCutOff_WithinAHandlerAProcessDelaysOnlyThatKey(t *testing.T) {
 	})
 }
 
+// cutOff returns what `oncebox stuck` says of processes.
+func (b *bed) cutOff() (said []string) {
+	facts, err := triage.Gather(b.t.Context(), roles.Of(b.store), store.ReportsAll)
+	require.NoError(b.t, err)
+	for _, need := range facts.Needs() {
+		if need.Kind == triage.CutOff {
+			said = append(said, need.What)
+		}
+	}
+	return said
+}
+
+func TestCutOff_IsToldToOperatorsOfIdleProcessesUntilItIsOver(t *testing.T) {
+	b := setup(t, onNATS)
+	b.start(role{Name: billing})
+	_, toDatabase := b.startOver(role{Name: billing})
+	direct, err := b.broker()
+	require.NoError(t, err)
+	cut, toBroker := over(t, direct)
+	b.adjust = func(broker.Broker) broker.Broker { return cut }
+	b.start(role{Name: billing})
+	b.until("the later two beat", func() bool {
+		readers := b.fact(billing).Readers
+		return len(readers) == 3 && len(slices.DeleteFunc(readers, func(one standing.Reader) bool { return !one.Beats })) >= 2
+	})
+	require.Empty(t, b.cutOff())
+
+	toDatabase.Freeze()
+	toBroker.Freeze()
+	b.until("each is named with its fault", func() bool {
+		said := b.cutOff()
+		return len(said) == 2 && strings.Contains(fmt.Sprint(said), "can't reach the database") && strings.Contains(fmt.Sprint(said), "no answer from the broker")
+	})
+	toDatabase.Thaw()
+	toBroker.Thaw()
+	b.until("none is named", func() bool { return len(b.cutOff()) == 0 })
+}
+
 func isClosed(c <-chan struct{}) bool {
 	select {
 	case <-c:
@@ -128,7 +170,7 @@ func TestCutOff_FromOneNodeOfNATSAProcessTakesAnother(t *testing.T) {
 // The second address is a server that stands for the rest of the cluster.
 func TestCutOff_FromItsClusterANodeOfNATSIsLeft(t *testing.T) {
 	b := setup(t, onNATS)
-	nodes, _ := private.JetStreams(t)
+	nodes, _ := ownnats.JetStreams(t)
 	conn, err := natsgo.Connect(nodes[0].ClientURL())
 	require.NoError(t, err)
 	defer conn.Close()

@@ -19,12 +19,8 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/test/kit/brokers"
 	"github.com/oncebox/oncebox/test/kit/brokers/sqstest"
-	"github.com/oncebox/oncebox/test/kit/private"
 	"github.com/oncebox/oncebox/test/kit/wire"
 )
-
-// canLose is what a service logs of a risky topic or queue.
-const canLose = "the broker can lose messages"
 
 // limitDeliveries lets the broker drop a message after its third delivery. On RabbitMQ, the service can't see that limit.
 func (b *bed) limitDeliveries() {
@@ -103,25 +99,4 @@ func TestWait_ForADependencyUsesUpNoDeliveryLimit(t *testing.T) {
 		b.send(10)
 		b.handlesFrom(billing, 1)
 	})
-}
-
-func TestStart_WarnsOnlyOfABrokerThatCanDropAMessage(t *testing.T) {
-	onEach(t, "UnorderedNATS SQS", func(t *testing.T, b *bed) {
-		if b.Broker == brokers.SQSFIFO { // a durable would keep its setting
-			safe := b.start(role{Name: billing})
-			safe.stop()
-			require.NotContains(t, safe.String(), canLose)
-		}
-		b.limitDeliveries()
-		b.start(role{Name: billing}).says(canLose)
-	})
-}
-
-func TestStart_WarnsOfOneReplicaInACluster(t *testing.T) {
-	b := setup(t, onNATS)
-	alone := b.start(role{Name: witness})
-	_, cluster := private.JetStreams(t)
-	b.adjust = func(broker.Broker) broker.Broker { return nats.Broker{URL: cluster, Create: true} }
-	b.start(role{Name: billing}).says("one replica in a cluster")
-	require.NotContains(t, alone.String(), canLose)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
-// With -v it prints the times of docs/performance.md.
+// With -v it prints how long that takes.
 func TestTakeover_OthersGoOnAfterAKillOrAFreeze(t *testing.T) {
 	t.Parallel()
 	for _, broker := range []string{brokers.Kafka, brokers.NATS} {
