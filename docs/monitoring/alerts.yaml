@@ -391,7 +391,7 @@ groups:
         labels: {severity: warn}
         annotations:
           summary: '{{ $labels.instance }} cannot reach the database or the broker, and other processes can'
-          description: 'The others do its work. Its log names the server. Mend its network, or replace it.'
+          description: 'The others do its work. Its log names the server, and `oncebox stuck` the process. Mend its network, or replace it.'
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#processes-that-cannot-work
 
       - alert: OnceboxStoreRefusing

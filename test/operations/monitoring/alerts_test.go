@@ -26,6 +26,7 @@ func TestPrometheus_SeesWhatGoesWrong(t *testing.T) {
 		lost:   newService(t, scrapeEvery, proxied(t, &cable)),
 		cable:  func() *pgproxy.Proxy { return cable },
 	}
+	s.sender.beside = s.lost
 	w := watch(t, scrapeEvery, map[string]*service{"shop": s.shop, "sender": s.sender, "narrow": s.narrow, "lost": s.lost}, hasten)
 	s.start()
 	w.finds(t, `count_over_time(oncebox:duplicates_blocked:rate5m[1m]) > 8`)

@@ -11,11 +11,14 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/traffic"
 	"github.com/oncebox/oncebox/jobs"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
@@ -87,6 +90,9 @@ func (s *services) causes() map[string]func() {
 		"OnceboxJobNotRunning":          shop.failAJob,
 		"OnceboxNeedsOperator":          func() {}, // dead letters stay
 		"OnceboxStoreDown":              func() { s.cable().GoAway() },
+		"OnceboxProcessCutOff":          func() {}, // the process beside it keeps its database
+		"OnceboxConsumerDown":           shop.endAConsumer,
+		"OnceboxSagaTimeouts":           shop.timeOut,
 		"OnceboxStoreRefusing":          shop.writeToAReplica,
 		"OnceboxSweeperFailing":         func() {}, // it has lost its database
 		"OnceboxCleanupStopped":         s.stopSweep,
@@ -192,6 +198,23 @@ func (s *service) loseMessages() {
 	var fact standing.Fact
 	fact.Enter(standing.Look{At: time.Now(), Standing: horizon.Standing{Gap: horizon.Gap{Count: 89}}})
 	require.NoError(s.t, standing.Of("losing").Save(s.t.Context(), s.store, fact, 0))
+}
+
+// endAConsumer has a consumer of a service whose last process has ended six hours ago.
+func (s *service) endAConsumer() {
+	var signed contract.Contract
+	own := signed.Sign(contract.Terms{Topic: "orders", Group: "dunning"})
+	own.Pauses = true
+	own.See(time.Now().Add(-6 * time.Hour))
+	require.NoError(s.t, note.Name[contract.Contract]("dunning").Save(s.t.Context(), s.store, signed, 0))
+}
+
+func (s *service) timeOut() {
+	counter := traffic.NewCounter()
+	counter.Of(traffic.Saga + "checkout").Add(traffic.Counts{Handled: 10, Failed: 3})
+	stopped, stop := context.WithCancel(s.t.Context())
+	stop()
+	counter.Keep(stopped, roles.Of(s.store), slog.Default())
 }
 
 // nearRetention has a consumer that was stopped four days ago.

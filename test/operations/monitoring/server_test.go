@@ -73,7 +73,11 @@ func watch(t *testing.T, every time.Duration, services map[string]*service, chan
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "alerts.yaml"), []byte(change(t, string(rules))), 0o600))
 	settings := fmt.Sprintf("global: {scrape_interval: %[1]v, evaluation_interval: %[1]v}\nrule_files: [alerts.yaml]\nscrape_configs:\n", every)
 	for name, one := range services {
-		settings += fmt.Sprintf("  - {job_name: %s, static_configs: [{targets: ['%s']}]}\n", name, one.address)
+		targets := one.address
+		if one.beside != nil {
+			targets += "', '" + one.beside.address
+		}
+		settings += fmt.Sprintf("  - {job_name: %s, static_configs: [{targets: ['%s']}]}\n", name, targets)
 	}
 	server, err := prometheusd.Start(t.Context(), prometheusd.Config{Dir: dir, Settings: []byte(settings)})
 	require.NoError(t, err)

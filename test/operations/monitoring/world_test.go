@@ -31,6 +31,8 @@ type service struct {
 	address string
 	// close ends what answers there.
 	close func()
+	// beside is scraped as another process of this service, or is nil.
+	beside *service
 }
 
 // newService returns a service that does nothing, and is scraped so often. open changes the pool that
