@@ -18,7 +18,7 @@ import (
 type fault struct {
 	name, victim   string
 	at, over, well time.Time // began; was mended; all had caught up
-	trapped        int       // the order within the transaction of a dead machine, or 0
+	trapped        int       // how many transactions the victim has left open; each holds up one account
 }
 
 var web = &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
@@ -94,17 +94,24 @@ func (r *rig) nodeOf(role string) (node string) {
 	return node
 }
 
-// catch returns when a handler of the machine has written its row, and has not committed. It returns that order.
-func (r *rig) catch(machine string) int {
+// catch returns when a handler of the machine has written its row, and has not committed.
+func (r *rig) catch(machine string) {
 	trap := work("trap-" + machine)
 	_ = os.Remove(trap + ".id")
 	must(os.WriteFile(trap, nil, 0o644))
 	within(20*time.Second, func() bool { _, err := os.Stat(trap + ".id"); return err == nil })
-	id, _ := os.ReadFile(trap + ".id")
-	r.say("    order %s is within its transaction", id)
-	order, err := strconv.Atoi(string(id))
+	id, err := os.ReadFile(trap + ".id")
 	must(err)
-	return order
+	r.say("    order %s is within its transaction", id)
+}
+
+// leftOpen waits 5 s, and counts the machine's transactions that have stood still since.
+func (r *rig) leftOpen(machine string) int {
+	time.Sleep(5 * time.Second)
+	open, err := strconv.Atoi(r.ask(`SELECT count(*)::text FROM pg_stat_activity WHERE client_addr = $1::text::inet AND state = 'idle in transaction'
+		AND state_change < now() - interval '4 s'`, addressOf[machine]))
+	must(err)
+	return open
 }
 
 func (r *rig) sessionsOf(machine string) string {
@@ -178,21 +185,23 @@ func (r *rig) cause(name string) bool {
 	case "lose": // a process loses the broker, Postgres, or all
 		begin(r.busiest())
 		cut(f.victim, peers[role]...)
+		f.trapped = r.leftOpen(f.victim)
 		r.lasts(f, r.hold)
 	case "term": // and is then told to stop
 		begin(r.busiest())
 		cut(f.victim, peers[role]...)
-		time.Sleep(5 * time.Second)
+		f.trapped = r.leftOpen(f.victim)
 		inTime := r.running[f.victim].stop(syscall.SIGTERM, 40*time.Second)
 		r.say("    after SIGTERM: in time %v, %v, after %.0f s", inTime, r.running[f.victim].cmd.ProcessState, time.Since(f.at).Seconds()-5)
 		heal()
 		r.startService(f.victim)
 	case "die": // a machine goes silent for good within a handler's transaction, and is replaced when the others have caught up
 		victim := r.busiest()
-		f.trapped = r.catch(victim)
+		r.catch(victim)
 		begin(victim)
 		cut(victim, everyone...)
 		r.running[victim].kill()
+		f.trapped = r.leftOpen(victim)
 		r.say("    it leaves %s", r.sessionsOf(victim))
 		r.lasts(f, 40*time.Second)
 		r.say("    caught up: %v; it still has %s", within(2*r.hold, r.keepsUp), r.sessionsOf(victim))

@@ -57,14 +57,17 @@ func (r *rig) gapsOf(ready, done map[int]time.Time) (gaps []gap) {
 	return gaps
 }
 
-// worstOf returns the longest gap that ended within a span, and how many accounts stood for over half of that.
-func worstOf(gaps []gap, from, to time.Time) (worst time.Duration, stood int) {
+// worstOf returns the longest gap that ended within a span, and how many accounts stood for over half of that. It leaves out the
+// spared accounts that have stood longest.
+func worstOf(gaps []gap, from, to time.Time, spared int) (worst time.Duration, stood int) {
 	var of [accounts]time.Duration
 	for _, one := range gaps {
 		if one.to.After(from) && one.to.Before(to) {
 			of[one.account] = max(of[one.account], one.to.Sub(one.from))
 		}
 	}
+	slices.Sort(of[:])
+	clear(of[accounts-spared:])
 	worst = slices.Max(of[:])
 	return worst, len(slices.DeleteFunc(of[:], func(one time.Duration) bool { return one <= worst/2 }))
 }
@@ -105,14 +108,16 @@ func (r *rig) judge(scene string, limit time.Duration) bool {
 	fmt.Println("   at  lasted  fault             victim     plain producer   order to row   row to event")
 	for _, f := range r.faults {
 		fmt.Printf("%5.0f  %6.0f  %-16s  %-10s", since(f.at), f.over.Sub(f.at).Seconds(), f.name, f.victim)
-		for _, gaps := range [][]gap{sending, consuming, relaying} {
-			worst, stood := worstOf(gaps, f.at, f.well)
+		var waits []time.Duration
+		for i, gaps := range [][]gap{sending, consuming, relaying} {
+			worst, stood := worstOf(gaps, f.at, f.well, []int{0, f.trapped, 0}[i])
+			waits = append(waits, worst)
 			fmt.Printf("  %7.1f (%3d)", worst.Seconds(), stood)
 		}
-		fmt.Println()
-		others := slices.DeleteFunc(slices.Concat(consuming, relaying), func(one gap) bool { return one.account == r.intents[f.trapped].Account })
-		stood, _ := worstOf(others, f.at, f.well)
-		if away, _ := worstOf(sending, f.at, f.well); limit > 0 && stood-away > limit && !strings.HasPrefix(f.name, "full") {
+		if held, _ := worstOf(consuming, f.at, f.well, 0); f.trapped > 0 {
+			fmt.Printf("   and %.1f for %d in open transactions", held.Seconds(), f.trapped)
+		}
+		if fmt.Println(); limit > 0 && max(waits[1], waits[2])-waits[0] > limit && !strings.HasPrefix(f.name, "full") {
 			r.wrong = append(r.wrong, fmt.Sprintf("in %s, work stood for over %v", f.name, limit))
 		}
 	}
@@ -129,7 +134,7 @@ func (r *rig) judge(scene string, limit time.Duration) bool {
 		log, _ := os.ReadFile(need("RIG_OUT") + "/" + machine + ".log")
 		fmt.Printf("log of %s: %d WARN, %d ERROR\n", machine, strings.Count(string(log), " WARN "), strings.Count(string(log), " ERROR "))
 	}
-	worst, _ := worstOf(slices.Concat(consuming, relaying), r.began, time.Now())
+	worst, _ := worstOf(slices.Concat(consuming, relaying), r.began, time.Now(), 0)
 	passed := lost+doubled+reordered+len(r.wrong) == 0 && len(invoices) > 0
 	fmt.Printf("--- %s: Cluster/%s %q\n", map[bool]string{true: "PASS", false: "FAIL"}[passed], scene, r.wrong)
 	fmt.Printf("CLUSTER scene=%s intents=%d lost=%d doubled=%d reordered=%d worst_gap_s=%.1f\n", scene, len(confirmed), lost, doubled, reordered, worst.Seconds())

@@ -51,7 +51,7 @@ func (*kafkaCluster) address() string { return "10.77.0.11:9092,10.77.0.12:9092,
 // client gives up on a silent broker early, so that the rig's own clients show how long Kafka itself was away.
 func (k *kafkaCluster) client(more ...kgo.Opt) *kgo.Client {
 	client, err := kgo.NewClient(append(more, kgo.SeedBrokers(strings.Split(k.address(), ",")...), kgo.DialTimeout(time.Second),
-		kgo.RequestTimeoutOverhead(2*time.Second), kgo.ProduceRequestTimeout(2*time.Second), kgo.MetadataMinAge(500*time.Millisecond),
+		kgo.RequestTimeoutOverhead(2*time.Second), kgo.ProduceRequestTimeout(2*time.Second), kgo.MetadataMinAge(500*time.Millisecond), kgo.MetadataMaxAge(2*time.Second),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 250 * time.Millisecond }))...)
 	must(err)
 	return client
@@ -100,9 +100,9 @@ func (k *kafkaCluster) setUp() {
 func (k *kafkaCluster) whole() error {
 	ctx, cancel := brief()
 	defer cancel()
-	about, err := k.admin.Metadata(ctx)
+	about, err := k.admin.Metadata(kadm.WithAuthorizedOps(ctx)) // this passes the client's cache
 	if err != nil || len(about.Brokers) < 3 {
-		return errors.Join(err, errors.New("brokers are missing"))
+		return errors.Join(err, fmt.Errorf("only %d brokers are there", len(about.Brokers)))
 	}
 	about.Topics.EachPartition(func(one kadm.PartitionDetail) {
 		if len(one.ISR) < len(one.Replicas) || one.Leader < 0 {

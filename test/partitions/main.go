@@ -100,7 +100,11 @@ func main() {
 	scene := flag.Arg(0)
 	var plan string
 	r.broker, plan, _ = strings.Cut(scene, ":")
-	r.cluster = map[string]cluster{"kafka": &kafkaCluster{}, "nats": &natsCluster{}, "rabbitmq": &rabbitCluster{}}[r.broker]
+	rabbits := &rabbitCluster{}
+	if r.checklist {
+		rabbits.more = "net_ticktime = 20\n"
+	}
+	r.cluster = map[string]cluster{"kafka": &kafkaCluster{}, "nats": &natsCluster{}, "rabbitmq": rabbits}[r.broker]
 	if r.cluster == nil {
 		panic("a scene is BROKER:FAULT,FAULT; see README.md")
 	}
@@ -195,7 +199,7 @@ func (r *rig) startService(machine string, more ...string) {
 	r.running[machine] = start(machine, on(machine, append([]string{
 		"RIG_NAME=" + machine, "RIG_BROKER=" + r.broker, "RIG_ADDRESS=" + r.cluster.address(), "RIG_LISTEN=" + addressOf[machine] + ":8080",
 		"RIG_TRAP=" + work("trap-"+machine), "ONCEBOX_POSTGRES_DSN=" + address,
-	}, more...), self, "service"))
+	}, more...), "unshare", "--uts", "sh", "-c", `hostname "$RIG_NAME" && exec "$0" service`, self))
 }
 
 // send sends a tenth of the orders again, up to 20 s later. Each lane sends an order until it is confirmed, and only then the next.

@@ -29,6 +29,7 @@ cluster_formation.classic_config.nodes.3 = rabbit@b3
 `
 
 type rabbitCluster struct {
+	more    string // settings
 	turn    turn
 	senders [lanes]*rabbitLink
 	mappers sync.Map
@@ -57,7 +58,7 @@ func rabbitCommand(node, program string, args ...string) *exec.Cmd {
 func (c *rabbitCluster) start(node string) *process {
 	if _, has := c.mappers.LoadOrStore(node, true); !has {
 		must(os.MkdirAll(work(node), 0o755))
-		must(os.WriteFile(work(node, "rabbitmq.conf"), []byte(rabbitSettings), 0o644))
+		must(os.WriteFile(work(node, "rabbitmq.conf"), []byte(rabbitSettings+c.more), 0o644))
 		must(os.WriteFile(work(node, "plugins"), []byte("[].\n"), 0o644))
 		must(os.WriteFile(work(node, ".erlang.cookie"), []byte("rig"), 0o400))
 		start(node, on(node, nil, "epmd"))

@@ -34,7 +34,8 @@ var (
 	Promtool   = Program{name: "promtool", places: []string{"promtool"}, variable: "PROMETHEUS_BIN", debian: "prometheus"}
 	// What Debian puts into PATH changes the user first.
 	RabbitMQ = Program{
-		name: "RabbitMQ", places: []string{"/usr/lib/rabbitmq/lib/rabbitmq_server-*/sbin/rabbitmq-server", "rabbitmq-server"}, debian: "rabbitmq-server",
+		name: "RabbitMQ", places: []string{"/usr/lib/rabbitmq/lib/rabbitmq_server-*/sbin/rabbitmq-server", "rabbitmq-server"},
+		variable: "RABBITMQ_BIN", debian: "rabbitmq-server",
 	}
 	MongoDB = Program{name: "MongoDB", places: []string{"mongos", "micromamba"}, variable: "MONGODB_BIN", remedy: fromCondaForge + "mongod and mongos"}
 	Valkey  = Program{name: "Valkey", places: []string{"valkey-server", "micromamba"}, remedy: fromCondaForge + "valkey-server"}
@@ -45,7 +46,7 @@ const fromCondaForge = `install micromamba ("${SHELL}" <(curl -L micro.mamba.pm/
 // Find returns the program's path. The error says how to install it.
 func (p Program) Find() (string, error) {
 	if folder := os.Getenv(p.variable); folder != "" {
-		path, err := exec.LookPath(filepath.Join(folder, p.places[0]))
+		path, err := exec.LookPath(filepath.Join(folder, filepath.Base(p.places[0])))
 		if err != nil {
 			return "", fmt.Errorf("%s names a folder without it: %w", p.variable, err)
 		}

@@ -64,7 +64,7 @@ var guards = []guard{
 			"outcomes = append(outcomes, store.Outcome{Number: one.Number, Published: true}); continue"},
 	}},
 	{"takeover", "a relay publishes again what its predecessor had not saved", []cut{
-		{"outbox/worker.go", "return Page{\n", "return Page{Origin: w.origin, Bucket: w.bucket, Epoch: w.epoch, Messages: messages, Round: w.round}"},
+		{"outbox/worker.go", "err = begin(ctx, Takeover{", "w.took.SavedAgo, w.at = 0, time.Now()"},
 	}},
 	{"delay", "a delayed event is published at once", []cut{
 		{"publish.go", "encoded.Headers = restore.Date(", "encoded.Delay = 0"},
