@@ -30,7 +30,7 @@ SERVERS_dynamodb    = -dynamodb
 SERVERS_lambda      = -dynamodb -sqs
 
 # These share what they compile, also with other clones, and trade memory for less garbage collection.
-vet lint api pin/check test demo example mutants rabbitmq4 test/%: export GOFLAGS := $(GOFLAGS) -trimpath -gcflags=all=-dwarf=false
+vet lint api pin/check test demo example mutants rabbitmq/conda test/%: export GOFLAGS := $(GOFLAGS) -trimpath -gcflags=all=-dwarf=false
 vet lint api test demo example mutants test/%: export GOGC ?= 400
 
 .DEFAULT_GOAL := help
@@ -213,8 +213,8 @@ surroundings: ## Inject database and broker faults into a small shop, and count 
 
 # conda-forge's package brings its own Erlang.
 RABBITMQ4 = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/oncebox/rabbitmq-4.2.5
-.PHONY: rabbitmq4
-rabbitmq4: ## Run the tests of RabbitMQ on version 4, which micromamba gets from conda-forge
+.PHONY: rabbitmq/conda
+rabbitmq/conda: ## Run the tests of RabbitMQ on version 4, which micromamba gets from conda-forge
 	@test -x $(RABBITMQ4)/bin/rabbitmq-server || micromamba create -q -y -p $(RABBITMQ4) --override-channels -c conda-forge rabbitmq-server=4.2.5
 	@PATH="$(RABBITMQ4)/bin:$$PATH" RABBITMQ_BIN=$(RABBITMQ4)/bin $(ENV) -postgres -nats -rabbitmq -- \
 		go test $(TAGS) -count=1 -timeout 1h -p 1 -run '^TestAMQP|^Test(CutOff|Outage|Wait)_/RabbitMQ' -skip NATS ./test/e2e ./test/service/lifecycle
