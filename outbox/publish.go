@@ -24,7 +24,7 @@ func (w *worker) publish(ctx context.Context, messages []store.Outgoing) (parked
 		oldest = messages[0].Age
 	}
 	if w.cursor.Ahead < 0 {
-		w.session.warnOfLateCopies(ctx, oldest, "a relay may have been killed then; with Kafka's transactional sink, that does no harm")
+		w.session.warnOfLateCopies(ctx, oldest, "if a relay was killed then, it may have published the first of them, unless the sink is Kafka's transactional one")
 	}
 	confirmed := 0
 	for len(pending) > 0 {
