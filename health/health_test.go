@@ -239,6 +239,7 @@ func TestDetails_NameWhatNeedsAttention(t *testing.T) {
 	status, report := probe(t, strict.Ready)
 	require.Equal(t, http.StatusServiceUnavailable, status)
 	require.Len(t, report.Degraded, 4)
+	require.Equal(t, health.NoRelay, report.Degraded[1].Kind)
 
 	st.state, st.old, st.unresolved = store.OutboxState{Relays: 1, Dead: 1}, 0, 2
 	require.Equal(t, []string{"outbox_dead ", "outcomes_unknown billing", "sagas_parked shipping"}, kinds())

@@ -50,6 +50,15 @@ func TestClaim_InFlightIsAwaitedForTheBusyHoldAndNeverAcked(t *testing.T) {
 	}, defers, holdsFor(3*time.Second))
 }
 
+func TestClaim_InFlightIsAwaitedForTheDefaultHoldIfItCannotBePutAside(t *testing.T) {
+	onEach(t, single|direct, func(b *bed) {
+		other, began := b.holdClaim("a"), time.Now()
+		require.ErrorIs(b.t, b.try(message{id: "a"}), engine.ErrBusy)
+		require.Equal(b.t, engine.DefaultBusyHold, time.Since(began))
+		require.NoError(b.t, other.Rollback(b.t.Context()))
+	})
+}
+
 // A dead machine holds its claims until the database gives it up.
 func TestClaim_InFlightDelaysOnlyItsOrderingKey(t *testing.T) {
 	onEach(t, single|batches, func(b *bed) {
