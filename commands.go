@@ -230,7 +230,10 @@ func (w *wired) receiveCommand(msg *message.Message) error {
 // forEngine returns what the consumer's engine must know of the service. runs is [engine.Service].Runs.
 func (w *wired) forEngine(runs bool) engine.Service {
 	of := w.contract
-	service := engine.Service{Runs: runs, Loop: of.BehindLoop, Book: w.booker(), Gate: of.Gate, Lineage: &of.Lineage, WasDropped: of.WasDropped, Skips: &of.Skips, OtherKeys: &of.OtherKeys}
+	service := engine.Service{Runs: runs, Loop: of.BehindLoop, Book: w.booker(), Gate: of.Gate, Lineage: &of.Lineage, WasDropped: of.WasDropped, Skips: &of.Skips, OtherKeys: &of.OtherKeys, Newest: &of.Newest}
+	if w.takes() == events {
+		service.Failure = w.lateness
+	}
 	if w.takes() != commands {
 		return service
 	}

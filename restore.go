@@ -17,15 +17,15 @@ func (r *run) noticeRestore(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	now, err := r.db.store.Now(ctx)
-	var sign string
+	var state whole.State
 	if err == nil {
-		sign, err = whole.Notice(ctx, r.db.roles, now, func(since time.Time) string { return r.readAhead(ctx, since) })
+		state, err = whole.Notice(ctx, r.db.roles, now, func(since time.Time) string { return r.readAhead(ctx, since) })
 	}
-	if sign != "" && err == nil {
+	if state.Sign != "" && err == nil {
 		err = backup.Suspect(ctx, r.db.roles)
 	}
-	if sign != "" {
-		r.config.Logger.ErrorContext(ctx, "the database seems to have gone back, and no restore was begun: payments may be made again", "sign", sign,
+	if state.Sign != "" {
+		r.config.Logger.ErrorContext(ctx, "the database seems to have gone back, and no restore was begun: "+state.Outlook(), "sign", state.Sign,
 			"next", "stop the services, and run "+repair.Mention(repair.BeginRestore{})+"; if nothing was lost, run "+repair.Mention(repair.EndRestore{}))
 	} else if err != nil {
 		r.config.Logger.DebugContext(ctx, "service can't look for signs of a restore", "error", err)
@@ -53,4 +53,20 @@ func (r *run) readAhead(ctx context.Context, restored time.Time) (sign string) {
 		}
 	}
 	return ""
+}
+
+// replaysAnswers is handle.Links.Replays.
+func (c *core) replaysAnswers(ctx context.Context) bool {
+	r := c.running.Load()
+	if r == nil || c.answerTopic() == "" {
+		return false
+	}
+	outside, is := r.broker.(whole.Positioned)
+	if is {
+		ctx, cancel := context.WithTimeout(ctx, positionsWithin)
+		defer cancel()
+		_, err := outside.Newest(ctx, c.answerTopic())
+		is = err == nil
+	}
+	return is
 }

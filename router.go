@@ -120,7 +120,7 @@ func (s subscription) Subscribe(ctx context.Context, topic string) (<-chan *mess
 		told.Connections = pool.MaxUnits()
 	}
 	told.Strict = s.of.contract.Rules() == contract.Strict
-	told.Gate, told.Position = s.of.contract.Gate, s.of.contract.Position
+	told.Gate, told.Position, told.Intake = s.of.contract.Gate, s.of.contract.Position, s.of.contract.Intake
 	told.AtGap = func(ctx context.Context) bool { return s.in.contracts.LookAtGap(ctx, s.of.contract) }
 	if !told.Observes && !s.in.onDemand && !s.of.contract.BehindLoop {
 		told.CanUseStore, told.Logger = engine.CoreOf(s.by).CanUseStore, s.of.contract.Logger

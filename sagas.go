@@ -14,6 +14,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/sagas/handle"
@@ -88,7 +89,8 @@ func (c *core) runnerOn(st saga.Store, holds func(context.Context, handle.Wait) 
 	config.AnswerTopic, config.Tracer = c.answerTopic(), cmp.Or(config.Tracer, c.config.Tracer)
 	runner, err := saga.NewRunner(st, config, c.sagas...)
 	if err == nil {
-		handle.LinksOf(runner).Holds = holds
+		links := handle.LinksOf(runner)
+		links.Holds, links.Claim, links.Replays = holds, c.claimAlso, c.replaysAnswers
 	}
 	return runner, err
 }
@@ -195,6 +197,27 @@ func (c *core) deliverEvent(ctx context.Context, from handle.Source, event refle
 		return engine.Waits(errors.New("it has no instance, and a consumer that may start one is paused or behind"), standing.BusyEvery)
 	}
 	return engine.Stray(err, c.retentionFor(from))
+}
+
+// claimAlso is [handle.Links].Claim.
+func (c *core) claimAlso(ctx context.Context, key dedup.Key) (first bool, err error) {
+	inside, _ := ctx.Value(scopeKey{}).(scope)
+	claim := store.Claim{Consumer: store.Consumer{Name: inside.by.name, Retention: inside.by.settings.Retention}, Scope: key.Scope}
+	if claim.ID, err = dedup.NewClaimID(inside.by.name, key); err != nil {
+		return false, err
+	}
+	held, err := c.db.roles.Inbox.ClaimAlso(ctx, claim)
+	return held == nil && err == nil, err
+}
+
+// lateness is [engine.Service].Failure for a consumer of [Await].
+func (w *wired) lateness(ctx context.Context, from feedback.Envelope) error {
+	runner, noRunner := w.scope.of.runner()
+	index, event, unread := w.open(&message.Message{UUID: from.ID, Metadata: from.Metadata, Payload: from.Payload})
+	if noRunner != nil || unread != nil {
+		return nil //nolint:nilerr // the letter keeps its general reason
+	}
+	return handle.LinksOf(runner).Lateness(ctx, sourceOf(w.name, w.topic, w.handlers[index].of), event)
 }
 
 // retentionFor returns the longest among the versions of the saga that waits for the events of a source.

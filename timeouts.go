@@ -2,6 +2,7 @@ package oncebox
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -12,8 +13,11 @@ import (
 	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/sagas/handle"
+	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/store"
 )
 
 // The timers of sagas meet the consumers here: a timeout waits for those that could bring its answer, and a receiver learns which
@@ -44,7 +48,7 @@ func (c *core) holdsTimeout(ctx context.Context, wait handle.Wait) (held, known 
 
 // holdsFor is holdsTimeout for one consumer that could bring the answer or the event.
 func (r *run) holdsFor(ctx context.Context, w *wired, wait handle.Wait) (held, known bool) {
-	if w.takes() == events {
+	if w.takes() == events || slices.ContainsFunc(r.wired, func(one *wired) bool { return one.receives }) { // its answer may be in this outbox
 		if wait, held = r.contracts.Upstream(ctx, w.contract, wait); held {
 			return true, true
 		}
@@ -54,6 +58,8 @@ func (r *run) holdsFor(ctx context.Context, w *wired, wait handle.Wait) (held, k
 		r.contracts.Hold(ctx, w.name, wait, "")
 	case w.hasDeferredFor(ctx, wait): // in this order, since a message is deferred before its ack
 		r.contracts.Hold(ctx, w.name, wait, standing.InDeferral)
+	case w.takes() == events && r.hasLetterFor(ctx, w, wait):
+		r.contracts.Hold(ctx, w.name, wait, standing.InLetter)
 	default:
 		return false, known
 	}
@@ -65,6 +71,37 @@ func (w *wired) hasDeferredFor(ctx context.Context, wait handle.Wait) bool {
 	return w.defers() && slices.ContainsFunc(wait.OrderingKeys, func(key string) bool {
 		has, err := w.engine.HasDeferred(ctx, w.topic, key)
 		return has || err != nil
+	})
+}
+
+// redriveWithin is how long a redriven event may take to its handler.
+const redriveWithin = 30 * time.Second
+
+// hasLetterFor reports whether the event of an instance may be a dead letter, or has just been one. One that can't be read may be of any instance.
+func (r *run) hasLetterFor(ctx context.Context, w *wired, wait handle.Wait) bool {
+	const page = 100
+	st, which := r.db.roles, store.LetterQuery{Consumer: w.name}
+	for more := st.LetterLister != nil; more; {
+		letters, err := st.LetterLister.ListLetters(ctx, which, page)
+		if err != nil {
+			return !errors.Is(err, store.ErrNoRights)
+		}
+		for _, one := range letters {
+			step, _ := letter.StepOf(one.Reason)
+			isUnread := one.Class == dedup.ClassInvalidKey && triage.FlawOf(one) != triage.NoHandler
+			if !one.LastAt.Before(wait.Began) && (isUnread || step.Instance == wait.Instance && !letter.IsMissed(one.Reason)) {
+				return true
+			}
+			which.Before, which.BeforeID = one.LastAt, one.ID
+		}
+		more = len(letters) == page && !which.Before.Before(wait.Began)
+	}
+	if st.Auditing == nil {
+		return false
+	}
+	trail, _ := st.Auditing.Trail(ctx, store.TrailQuery{}, page) // a role may lack the right
+	return slices.ContainsFunc(trail, func(one store.TrailEntry) bool {
+		return one.Consumer == w.name && one.Verb == store.VerbRedrive && r.storeNow().Sub(one.At) < redriveWithin
 	})
 }
 

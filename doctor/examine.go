@@ -79,6 +79,14 @@ SELECT age(datfrozenxid), NOT pg_has_role('pg_read_all_stats', 'USAGE'),
 FROM pg_database
 WHERE datname = current_database()`
 
+// asynchronousReplicas leaves out logical subscribers, which are connected to a database. Any role sees the rows, but not their states.
+const asynchronousReplicas = `
+SELECT count(*)
+FROM pg_stat_replication AS sender
+JOIN pg_stat_activity AS session USING (pid)
+WHERE session.datid IS NULL AND sender.state IS DISTINCT FROM 'backup'
+HAVING current_setting('synchronous_standby_names') = '' OR current_setting('synchronous_commit') = 'local'`
+
 // examine collects the facts about the server of the store in schema.
 func examine(ctx context.Context, conn *pgx.Conn, schema string) (Server, error) {
 	q := &questions{conn: conn}
@@ -93,6 +101,9 @@ func examine(ctx context.Context, conn *pgx.Conn, schema string) (Server, error)
 		Unkeyed:      ask(ctx, q, pgx.RowTo[string], unkeyedTables, schema),
 	}
 	server.RestoredStreams = restoredStreams(ctx, q)
+	for _, count := range ask(ctx, q, pgx.RowTo[int64], asynchronousReplicas) {
+		server.asynchronous = count
+	}
 	type setting struct{ Name, Value string }
 	for _, one := range ask(ctx, q, pgx.RowToStructByPos[setting], serverSettings, settings) {
 		server.Settings[one.Name] = one.Value

@@ -90,6 +90,9 @@ type Server struct {
 	Locks, MaxLocks int64
 	// Blind reports whether other roles' sessions are hidden from the doctor's role.
 	Blind bool
+
+	// asynchronous counts the physical replicas, if no COMMIT waits for any.
+	asynchronous int64
 }
 
 // RoleSetting is a setting that a role has in this database.

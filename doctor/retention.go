@@ -54,6 +54,9 @@ func retentionChecks() []check {
 		}, func(f Facts, find finder) {
 			for _, one := range f.undeclared() {
 				if broker := keeps[one.Settings.Broker]; one.Settings.Retention <= broker.length {
+					if fact := f.standings[one.Consumer.Name]; !fact.At.IsZero() && fact.Backlog.Keeps == 0 && fact.Backlog.Limit != "the topic's retention" {
+						broker.reason = "its topic has no time limit"
+					}
 					find(one.Consumer.Name, "claims are kept for %s; with %s %s", span(one.Settings.Retention), one.Settings.Broker, broker.reason)
 				}
 			}

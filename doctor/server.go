@@ -31,6 +31,16 @@ func serverChecks() []check {
 			}
 		}},
 		{Rule{
+			Name: "asynchronous-replicas", Severity: Risky,
+			Means:  "The server has replicas, and no COMMIT waits for any of them",
+			Hurts:  "A failover to such a replica loses the last commits, although their messages were acked",
+			Remedy: "Set synchronous_standby_names, or what your managed service has for it. Ignore this if none of these replicas is ever promoted",
+		}, func(f Facts, find finder) {
+			if f.Server.asynchronous > 0 {
+				find("", "all replicas are asynchronous (%d)", f.Server.asynchronous)
+			}
+		}},
+		{Rule{
 			Name: "autovacuum-off", Severity: Wrong,
 			Means:  "Autovacuum is off, for the server or for tables of the store",
 			Hurts:  "The space of swept rows is never freed, query plans go stale, and eventually the server refuses writes",

@@ -1,6 +1,7 @@
 package doctor_test
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -12,6 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/doctor"
+	"github.com/oncebox/oncebox/internal/testing/await"
+	"github.com/oncebox/oncebox/internal/testing/embedpg"
+	"github.com/oncebox/oncebox/internal/testing/pgtest"
+	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
@@ -194,4 +199,29 @@ func TestDoctor_SettingsOfRolesCountThatWriteToTheStore(t *testing.T) {
 		b.exec(`ALTER ROLE ` + role + ` SET default_transaction_isolation = 'repeatable read'`)
 	}
 	require.Equal(t, []string{"role " + b.db.Schema + "_insert"}, subjects(b.ownFindings(), "isolation"))
+}
+
+func TestDoctor_FindsReplicasForWhichNoCommitWaits(t *testing.T) {
+	t.Parallel()
+	primary, err := embedpg.Start(t.Context(), embedpg.Config{Own: true})
+	require.NoError(t, err)
+	defer primary.Stop()
+	pool, err := pgxpool.New(t.Context(), primary.DSN)
+	require.NoError(t, err)
+	defer pool.Close()
+	require.NoError(t, pool.AcquireFunc(t.Context(), func(conn *pgxpool.Conn) error { return migrations.Up(t.Context(), conn.Conn(), migrations.Options{}) }))
+	st, err := postgres.New(pool, postgres.Config{})
+	require.NoError(t, err)
+	b := &bed{t, &pgtest.DB{DSN: primary.DSN, Schema: "oncebox", Pool: pool}, st}
+	isFound := func() bool {
+		return slices.ContainsFunc(b.examine(), func(one doctor.Finding) bool { return one.Rule == "asynchronous-replicas" })
+	}
+	require.False(t, isFound(), "it has no replica")
+	replica, err := primary.Replica(t.Context(), embedpg.Config{})
+	require.NoError(t, err)
+	defer replica.Stop()
+	await.True(t, time.Minute, 100*time.Millisecond, isFound, "the replica is found")
+	b.exec(`ALTER SYSTEM SET synchronous_standby_names = '*'`)
+	b.exec(`SELECT pg_reload_conf()`)
+	await.True(t, time.Minute, 100*time.Millisecond, func() bool { return !isFound() }, "it is synchronous")
 }

@@ -40,7 +40,7 @@ func (w *watch) claim(ctx context.Context, due plan) (state, error) {
 	if err != nil {
 		return 0, err
 	}
-	if restored, err := w.restores.Held(ctx, w.roles); restored.Open || err != nil { // the run would miss what is still to be replayed
+	if restored, err := w.restores.Held(ctx, w.roles); restored.Holds() || err != nil { // the run would miss what is still to be replayed
 		return waits, err
 	}
 	if most := w.mostBeside(due); most > 0 {

@@ -23,9 +23,6 @@ func (w *worker) publish(ctx context.Context, messages []store.Outgoing) (parked
 	if len(messages) > 0 {
 		oldest = messages[0].Age
 	}
-	if w.cursor.Ahead < 0 {
-		w.session.warnOfLateCopies(ctx, oldest, "if a relay was killed then, it may have published the first of them, unless the sink is Kafka's transactional one")
-	}
 	confirmed := 0
 	for len(pending) > 0 {
 		probe, err := w.session.outage.enter(ctx, w.lease.releasing)
@@ -70,6 +67,13 @@ func (w *worker) try(ctx context.Context, batch []store.Outgoing, probe bool, st
 	if err != nil {
 		w.session.abandon(probe)
 		return nil, err
+	}
+	if len(batch) > 0 && ageOf(batch[0]) > lateAfter && (w.cursor.Ahead < 0 || w.hasDoubts()) {
+		w.session.warnOfLateCopies(ctx, ageOf(batch[0]), "if a relay was killed then, it may have published the first of them, unless the sink is Kafka's transactional one")
+		batch = slices.Clone(batch)
+		for i := range batch {
+			batch[i].Headers = withAge(batch[i])
+		}
 	}
 	if probe {
 		var end context.CancelFunc

@@ -6,7 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -24,10 +26,18 @@ func (r *Relay) dated(ctx context.Context, messages []store.Outgoing) ([]store.O
 	if err != nil || state.Until.IsZero() {
 		return messages, err
 	}
+	if state.Open && slices.ContainsFunc(messages, func(one store.Outgoing) bool { return restore.DateOf(one.Headers).IsZero() }) {
+		if state, err = whole.Load(ctx, r.roles); err != nil { // their handler may have seen the end before this relay
+			return messages, err
+		}
+	}
 	messages = slices.Clone(messages)
 	for i, one := range messages {
 		if at := state.Ageless(one.At.Add(-time.Microsecond)); state.Doubts(at) && restore.DateOf(one.Headers).IsZero() {
 			messages[i].Headers = restore.Dated(maps.Clone(one.Headers), at)
+		}
+		if state.Doubts(one.At) {
+			messages[i].Headers = withAge(messages[i])
 		}
 		if origin := restore.DateOf(messages[i].Headers); state.Doubts(origin) {
 			r.warnOfLateCopies(ctx, time.Since(origin), "the database was restored")
@@ -39,17 +49,35 @@ func (r *Relay) dated(ctx context.Context, messages []store.Outgoing) ([]store.O
 // holdsDelayed reports whether delayed messages must wait although they are due.
 func (r *Relay) holdsDelayed(ctx context.Context) (bool, error) {
 	state, err := r.restores.Held(ctx, r.roles)
-	return state.Open, err
+	return state.Holds(), err
 }
 
 // lateAfter is less than receivers usually keep their claims.
 const lateAfter = 24 * time.Hour
 
+// ageOf goes by the clock of the process for a parked message, which has no Age.
+func ageOf(one store.Outgoing) time.Duration {
+	if one.Age > 0 || one.At.IsZero() {
+		return one.Age
+	}
+	return time.Since(one.At)
+}
+
+// withAge returns the headers of a message that may have been published before. If it is old, they say so, since its broker stamps it anew.
+func withAge(one store.Outgoing) map[string]string {
+	if ageOf(one) <= lateAfter {
+		return one.Headers
+	}
+	all := map[string]string{headers.Stored: one.At.UTC().Format(time.RFC3339Nano)}
+	maps.Copy(all, one.Headers)
+	return all
+}
+
 // warnOfLateCopies is for messages that may have been published before. Nothing shows whether they were, once the broker has deleted them.
 func (r *Relay) warnOfLateCopies(ctx context.Context, waited time.Duration, cause string) {
 	if waited > lateAfter && !r.warnedOfCopies.Swap(true) {
 		r.config.Logger.WarnContext(ctx, "outbox: messages are published that may have been published days ago", "cause", cause,
-			"waited", waited.Round(time.Hour), "risk", "a receiver whose retention is shorter handles those again",
+			"waited", waited.Round(time.Hour), "risk", "a receiver whose retention is shorter may handle those again",
 			"next", "look in the receivers' books for what was published at that time")
 	}
 }

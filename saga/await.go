@@ -1,6 +1,7 @@
 package saga
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,13 +66,42 @@ func (r *Runner) deliver(ctx context.Context, from handle.Source, event reflect.
 }
 
 func (r *Runner) deliverTo(ctx context.Context, id dedup.ClaimID, from handle.Source, event reflect.Value) error {
-	newest := r.sources[from]
-	err := r.apply(ctx, id, func(_ context.Context, d *definition, current store.Saga) (outcome, error) {
+	var key dedup.Key
+	err := r.apply(ctx, id, func(ctx context.Context, d *definition, current store.Saga) (_ outcome, err error) {
+		if key, err = r.anticipated(ctx, d, current, from, event); key.ID != "" || err != nil {
+			return outcome{}, cmp.Or(err, errAnticipated)
+		}
 		return d.take(current, from, event)
 	})
+	if errors.Is(err, errAnticipated) { // the store may have rolled back the claim with the change
+		_, err = handle.LinksOf(r).Claim(ctx, key)
+	}
 	if err == nil {
 		return nil
 	}
+	return r.undelivered(ctx, id, from, event, err)
+}
+
+// lateness is the runner's [handle.Links].Lateness.
+func (r *Runner) lateness(ctx context.Context, from handle.Source, event reflect.Value) error {
+	newest := r.sources[from]
+	if newest == nil {
+		return nil
+	}
+	instances, _ := newest.instancesFor(from, event) // its first copy has reported that
+	for _, id := range instances {
+		if found, err := r.store.FindSaga(ctx, id); err == nil && found.Definition == newest.version {
+			if _, err := newest.take(found, from, event); errors.Is(err, letter.ErrLateEvent) {
+				return r.undelivered(ctx, id, from, event, err)
+			}
+		}
+	}
+	return nil
+}
+
+// undelivered returns the error for an event that has not moved its instance, or nil if that is no fault.
+func (r *Runner) undelivered(ctx context.Context, id dedup.ClaimID, from handle.Source, event reflect.Value, err error) error {
+	newest := r.sources[from]
 	steps := newest.stepsFor(id, from, event)
 	switch {
 	case errors.Is(err, errNotNeeded):

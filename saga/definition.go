@@ -1,6 +1,7 @@
 package saga
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -82,6 +83,13 @@ type Step[T any] struct {
 	// and parks it. Defaults to 30 s, or 15 min for commands. A leased action uses its consumer's HandlerTimeout.
 	// A step that waits for an event must set it. Its compensation has the default.
 	Timeout time.Duration
+	// Ask is for a step that waits for an event, which another service may hold up. When the Timeout is over, it asks the event's source,
+	// such as the payment provider. If that says happened, the step is done with the changes to data, and the event is acked when it
+	// comes. If not, the saga turns back.
+	//
+	// An error means that the answer is unknown. Ask is then called again until the Timeout has passed once more, for at least 10 s and at most
+	// 15 min. Then the instance is parked, and still takes its event. A call has 30 s, no transaction, and must only read. Optional.
+	Ask func(ctx context.Context, data *T) (happened bool, err error)
 }
 
 // Retry is a step's retry policy. Database failures do not count as attempts, and neither does finding the action in
@@ -222,6 +230,7 @@ func (s Step[T]) validate() error {
 	refuse(s.Retry.MaxAttempts < 1, "Retry.MaxAttempts: %d is less than 1", s.Retry.MaxAttempts)
 	refuse(s.Retry.First < 0 || s.Retry.Longest < s.Retry.First, "Retry.First, Longest: %v and %v are not in order", s.Retry.First, s.Retry.Longest)
 	refuse(s.Timeout == 0, "Timeout: missing: how long may the step wait for its event?")
+	refuse(s.Ask != nil && s.Do.event() == nil, "Ask: only a step that waits for an event has a source to ask")
 	refuse(s.Timeout < 0, "Timeout: %v is negative", s.Timeout)
 	return errors.Join(wrong...)
 }

@@ -46,6 +46,8 @@ type lostRun struct {
 	log    []store.SagaEntry
 	// replays means that its answers are replayed. mayHaveSent lets the current step do all but send its command.
 	replays, mayHaveSent bool
+	// told means that an operator has decided after all its answers were replayed. So they show each command that it has sent.
+	told bool
 }
 
 // distrustedUntil returns the time up to which the saga's instances are distrusted, or zero.
@@ -77,7 +79,27 @@ func (e *effort) lostRun(ctx context.Context) (lostRun, error) {
 		return lostRun{}, err
 	}
 	log, err := e.store.SagaLog(ctx, e.found.ID, longestLog)
-	return lostRun{reason: reasons.Restored(until), log: log, replays: e.restores.Known().Replays()}, err
+	lost := lostRun{reason: reasons.Restored(until), log: log, replays: e.restores.Known().Replays()}
+	lacksAnswer := slices.ContainsFunc(log, func(one store.SagaEntry) bool { return one.Event == string(marked) })
+	if replays := handle.LinksOf(e.Runner).Replays; lost.replays && !lacksAnswer && replays != nil && lost.decided("", anyhow) {
+		lost.told = replays(ctx)
+	}
+	return lost, err
+}
+
+func anyhow(store.SagaEntry) bool { return true }
+
+// isOver reports whether the lost run is known to have ended before a command that the instance has sent since.
+func (l lostRun) isOver() bool {
+	return l.told && l.decided(askAnswer, func(next store.SagaEntry) bool { return next.Event == string(retried) && !next.Undoing })
+}
+
+// sendsAsLostRun reports whether the next command has the key that the lost run would have given it, so that it can only be a duplicate.
+func (e *effort) sendsAsLostRun() bool {
+	return e.lost.told && (e.found.Undoing || slices.ContainsFunc(e.found.Done, func(done store.DoneStep) bool {
+		rule := e.plan[e.plan.index(done.Name)]
+		return rule.Kind == commanded && !rule.Event
+	}))
 }
 
 func (e *effort) sendsCommand() bool {
@@ -120,7 +142,7 @@ func (e *effort) holdStep() outcome {
 	if state.Undoing && lost.hasUndone(state.Step) {
 		return outcome{what: succeeded}
 	}
-	if e.mayBeUndone(state) && !lost.decided(askUndone, func(store.SagaEntry) bool { return true }) {
+	if e.mayBeUndone(state) && !lost.isOver() && !lost.decided(askUndone, anyhow) {
 		questions = askUndone
 		if slices.ContainsFunc(state.Done, func(done store.DoneStep) bool { return e.plan[e.plan.index(done.Name)].Undo == commanded }) {
 			questions += "; to find out, ask the command's receiver, and turn back too if the restore has lost its step there"
@@ -130,7 +152,7 @@ func (e *effort) holdStep() outcome {
 		return next.Event == string(retried) && next.Step == state.Step && next.Undoing == state.Undoing
 	}
 	switch {
-	case !e.sendsCommand():
+	case !e.sendsCommand(), lost.isOver(), e.sendsAsLostRun():
 	case lost.replays && !lost.decided(askAnswer, isRetry):
 		questions += askAnswer
 	case !lost.replays && questions == "" && !lost.decided(askReceiver, isRetry):
@@ -164,7 +186,7 @@ func (e *effort) holdTurn(ctx context.Context, out outcome) outcome {
 		return outcome{}
 	}
 	lost, err := e.lostRun(ctx)
-	if err != nil || lost.reason == "" {
+	if err != nil || lost.reason == "" || lost.isOver() || lost.told && out.what == overdue && e.plan.awaitsEvent(e.found.SagaState) {
 		return outcome{err: err, delay: outageDelay}
 	}
 	if out.what == overdue {
@@ -200,7 +222,7 @@ func (r *Runner) meetLostRun(ctx context.Context, d *definition, current store.S
 		return out, comesEarly(current.ChangedAt)
 	case to.Undo == 0 && said.what == succeeded && turnedBack && d.plan[at].Undo != "":
 		log, err := r.store.SagaLog(ctx, current.ID, longestLog)
-		if err == nil && !(lostRun{log: log}).covers(to.Step, said.note) {
+		if err == nil && !(lostRun{log: log}).covers(to.Step, said.note) && outcomeIn(log, to) != refused { // then it is late, and is compensated
 			err = fmt.Errorf("%w: %w", letter.ErrAfterUndoing, ErrNotAwaited)
 		}
 		return out, err

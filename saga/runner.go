@@ -63,7 +63,7 @@ func NewRunner(st Store, config RunnerConfig, sagas ...Runnable) (*Runner, error
 	if r.sources, err = sourcesOf(known); err != nil {
 		return nil, fmt.Errorf("new saga runner: %w", err)
 	}
-	*handle.LinksOf(r) = handle.Links{Deliver: r.deliver, OrderingKey: r.orderingKey, Deadlines: known.deadlines()}
+	*handle.LinksOf(r) = handle.Links{Deliver: r.deliver, Lateness: r.lateness, OrderingKey: r.orderingKey, Deadlines: known.deadlines()}
 	for name, all := range known {
 		r.pasts[name], r.newest[name] = new(past), all.newest().version
 	}

@@ -25,13 +25,18 @@ func (e *effort) timeOut(ctx context.Context) {
 	}
 	if !held { // no broker knows what senders are still to send again
 		state, err := e.restores.Read(ctx, e.roles)
-		held = err != nil || state.Open && (!known || state.Doubts(restore.Origin(ctx)))
+		held = err != nil || state.Proven || state.Open && (!known || state.Doubts(restore.Origin(ctx)))
 	}
 	if held {
-		e.postpone(ctx, min(max(time.Since(wait.Deadline)/4, shortestWait), longestHold))
-	} else if e.save(ctx, outcome{what: overdue}) {
+		e.postpone(ctx, pauseAfter(wait.Deadline))
+	} else if e.end(ctx, e.askSource(ctx, wait.Deadline)) {
 		e.goOn(ctx)
 	}
+}
+
+// pauseAfter returns how long a timeout waits before it looks again.
+func pauseAfter(deadline time.Time) time.Duration {
+	return min(max(time.Since(deadline)/4, shortestWait), longestHold)
 }
 
 func (e *effort) wait() handle.Wait {

@@ -1,6 +1,7 @@
 package saga
 
 import (
+	"context"
 	"time"
 
 	"github.com/oncebox/oncebox/store"
@@ -23,6 +24,21 @@ type step struct {
 	retry    Retry
 	// timeout limits the action, and undoTimeout the compensation.
 	timeout, undoTimeout time.Duration
+	// ask is nil without [Step].Ask.
+	ask func(ctx context.Context, data []byte) (changed []byte, happened bool, err error)
+}
+
+func (s Step[T]) untypedAsk(maxBytes int) func(context.Context, []byte) ([]byte, bool, error) {
+	if s.Ask == nil {
+		return nil
+	}
+	return func(ctx context.Context, data []byte) (changed []byte, happened bool, err error) {
+		changed, err = edit(data, maxBytes, func(typed *T) (err error) {
+			happened, err = s.Ask(ctx, typed)
+			return err
+		})
+		return changed, happened, err
+	}
 }
 
 func (d Definition[T]) untyped() definition {
@@ -37,7 +53,7 @@ func (d Definition[T]) untyped() definition {
 		if waits {
 			undoTimeout = s.Compensate.kind.timeout()
 		}
-		made.steps = append(made.steps, step{s.Do.untyped(d.MaxDataBytes), s.Compensate.untyped(d.MaxDataBytes), s.Retry, s.Timeout, undoTimeout})
+		made.steps = append(made.steps, step{s.Do.untyped(d.MaxDataBytes), s.Compensate.untyped(d.MaxDataBytes), s.Retry, s.Timeout, undoTimeout, s.untypedAsk(d.MaxDataBytes)})
 		made.plan = append(made.plan, rule{
 			Name: s.Name, Kind: s.Do.kind, Undo: s.Compensate.kind, Harmless: s.NoCompensation != "", Attempts: s.Retry.MaxAttempts, Event: waits,
 			// Nothing comes after the last one that could fail.

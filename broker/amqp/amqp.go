@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -72,7 +71,7 @@ type connection struct {
 	ownRoute bool
 
 	warnedOfHeader atomic.Bool
-	risks          sync.Map // a feedback.Subscription.Risk for each queue
+	queues         sync.Map // a *feedback.Queue for each name
 }
 
 // codesDown are those of a connection that is cut as it opens, or whose virtual host has not started.
@@ -82,7 +81,7 @@ var codesDown = []int{rabbitmq.FrameError, rabbitmq.ChannelError, rabbitmq.Conne
 func (c *connection) onChannel(use func(*rabbitmq.Channel) error) error {
 	settings := c.config.Connection
 	if address, _ := rabbitmq.ParseURI(c.config.URL); settings.Dial == nil && address.ConnectionTimeout == 0 { // Connect has checked it
-		settings.Dial = dial
+		settings.Dial = reach.DialWithin(30 * time.Second) // as the client's default
 	}
 	conn, err := rabbitmq.DialConfig(c.config.URL, settings)
 	if fault, is := errors.AsType[*rabbitmq.Error](err); is && slices.Contains(codesDown, fault.Code) {
@@ -96,15 +95,6 @@ func (c *connection) onChannel(use func(*rabbitmq.Channel) error) error {
 		return err
 	}
 	return use(channel)
-}
-
-// dial is the client's default, but soon passes a silent node.
-func dial(network, address string) (net.Conn, error) {
-	conn, err := (&net.Dialer{Timeout: reach.DialTimeout}).DialContext(context.Background(), network, address)
-	if err == nil {
-		err = conn.SetDeadline(time.Now().Add(30 * time.Second)) // the client clears it after the handshake
-	}
-	return conn, err
 }
 
 func isMissing(err error) bool {
@@ -125,6 +115,8 @@ func (*connection) Backlog(context.Context, string) horizon.Backlog {
 func (c *connection) Standing(ctx context.Context, group, topic string, _ horizon.Mark) (horizon.Standing, error) {
 	const durable, autoDelete, exclusive, noWait = true, false, false, false
 	var queue rabbitmq.Queue
+	read := c.queueOf(group)
+	reconnect := read.Reconnect.Load() // of a session from before the question
 	asked := make(chan error, 1)
 	go func() { // the client takes no context
 		asked <- c.onChannel(func(channel *rabbitmq.Channel) (err error) {
@@ -135,7 +127,12 @@ func (c *connection) Standing(ctx context.Context, group, topic string, _ horizo
 	select {
 	case err := <-asked:
 		found := horizon.Standing{Unread: new(int64(queue.Messages)), Rough: true, Members: &queue.Consumers, Backlog: c.Backlog(ctx, topic)}
-		if risk := c.riskOf(group).Load(); risk != nil && *risk != "" {
+		if queue.Consumers > 0 { // a quorum queue without a leader answers with zeros
+			found.Waiting = found.Unread
+		} else if reconnect != nil && queue.Messages > 0 {
+			(*reconnect)()
+		}
+		if risk := read.Risk.Load(); risk != nil && *risk != "" {
 			found.Risks = []string{*risk}
 		}
 		return found, err
@@ -144,10 +141,10 @@ func (c *connection) Standing(ctx context.Context, group, topic string, _ horizo
 	}
 }
 
-func (c *connection) riskOf(queue string) *atomic.Pointer[string] {
-	found, _ := c.risks.LoadOrStore(queue, new(atomic.Pointer[string]))
-	risk, _ := found.(*atomic.Pointer[string])
-	return risk
+func (c *connection) queueOf(name string) *feedback.Queue {
+	found, _ := c.queues.LoadOrStore(name, new(feedback.Queue))
+	queue, _ := found.(*feedback.Queue)
+	return queue
 }
 
 func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-chan *message.Message, error) {
@@ -169,7 +166,7 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 		ctx = context.WithValue(ctx, reach.Exchange{}, to.Topic)
 	}
 	told := feedback.SubscriptionOf(ctx)
-	told.Risk = c.riskOf(to.Group)
+	told.Queue = c.queueOf(to.Group)
 	return c.readers.Subscribe(feedback.WithSubscription(ctx, told), sub, to.Group)
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -58,4 +59,20 @@ func (c *connection) rewind(ctx context.Context, group, topic string, to horizon
 		return begins, fmt.Errorf("commit its offsets: %w", err)
 	}
 	return begins, nil
+}
+
+// Newest is the highest timestamp of any partition, which Kafka tells since 3.0 (KIP-734); see whole.Positioned.
+func (c *connection) Newest(ctx context.Context, topic string) (time.Time, error) {
+	all, err := c.admin.ListMaxTimestampOffsets(ctx, topic)
+	if err = cmp.Or(err, all.Error()); err != nil {
+		return time.Time{}, fmt.Errorf("list the topic's timestamps: %w", err)
+	}
+	var newest int64
+	for _, one := range all[topic] {
+		if one.Timestamp < 0 && one.Offset > 0 { // an older broker has answered with the end
+			return time.Time{}, errors.ErrUnsupported
+		}
+		newest = max(newest, one.Timestamp)
+	}
+	return time.UnixMilli(newest), nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/oncebox/oncebox/internal/horizon"
+	"github.com/oncebox/oncebox/internal/restore"
 )
 
 // Rewind resets the durable, or else makes it again with its settings; see [horizon.Log].
@@ -66,4 +67,13 @@ func remake(ctx context.Context, stream jetstream.Stream, config jetstream.Consu
 		return fmt.Errorf("make its durable again: %w", err)
 	}
 	return nil
+}
+
+// Newest is the time of the stream's last message; see whole.Positioned.
+func (c *connection) Newest(ctx context.Context, topic string) (time.Time, error) {
+	stream, err := c.logOf(ctx, topic)
+	if stream == nil {
+		return time.Time{}, err
+	}
+	return restore.Later(stream.CachedInfo().State.LastTime, time.Unix(0, 0)), nil
 }

@@ -27,6 +27,7 @@ import (
 	"github.com/oncebox/oncebox/internal/money/reconciled"
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/internal/standing"
 	"github.com/oncebox/oncebox/internal/testing/brokenshop"
@@ -135,6 +136,11 @@ func (b *bed) causesInConsumers() []cause {
 			reason := letter.Step{Saga: "checkout", Name: "charge", Instance: dedup.ClaimID{1}}.Into(letter.ErrAfterUndoing.Error())
 			answering := store.Consumer{Name: "answering", Retention: time.Hour}
 			require.NoError(b.t, b.Quarantine(b.t.Context(), store.DeadLetter{Consumer: answering, Class: dedup.ClassPermanent, Reason: reason}))
+		}, nil},
+		{triage.AwaitedLetters, func() {
+			command := address.Address{Instance: dedup.ClaimID{2}, Began: "1", Step: "charge", Generation: 1}.Onto(map[string]string{address.Deadline: time.Now().Add(time.Hour).Format(time.RFC3339)})
+			till := store.Consumer{Name: "till", Retention: time.Hour}
+			require.NoError(b.t, b.Quarantine(b.t.Context(), store.DeadLetter{Consumer: till, Class: dedup.ClassPermanent, Reason: letter.Reason("no tax rate", command, letter.Paired)}))
 		}, nil},
 		{triage.GoneBack, func() {
 			_, err := whole.Notice(b.t.Context(), roles.Of(b.Store), time.Now(), func(time.Time) string { return "its broker is ahead" })

@@ -4,10 +4,14 @@ import (
 	"container/list"
 	"sync"
 	"time"
+
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 )
 
 // answers tracks the ack or nack that a channel owes the server for each message.
 type answers struct {
+	intake *feedback.Intake
+
 	mu sync.Mutex // guards the rest, and the order of what is sent
 	// owed has each *arrival that is not answered, in the order of their delivery tags.
 	owed list.List
@@ -18,7 +22,7 @@ type answers struct {
 func (a *answers) owe(one *arrival) *arrival {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	one.place = a.owed.PushBack(one)
+	one.place, one.taken = a.owed.PushBack(one), a.intake.Take()
 	return one
 }
 
@@ -137,5 +141,16 @@ func (a *answers) putBack(one *arrival) {
 
 func (a *answers) settle(one *arrival) {
 	a.owed.Remove(one.place)
+	a.intake.Settle(one.taken, one.acked)
 	one.place = nil
+}
+
+// forsake is for a channel that has closed, so that its messages are back in the queue.
+func (a *answers) forsake() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for next := a.owed.Front(); next != nil; next = next.Next() {
+		one, _ := next.Value.(*arrival)
+		a.intake.Settle(one.taken, one.acked)
+	}
 }

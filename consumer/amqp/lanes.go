@@ -33,6 +33,12 @@ func (r *reader) serveLanes(ctx, stopping, patience context.Context, current *se
 		default:
 		}
 	}})
+	r.queue.Reconnect.Store(new(func() {
+		if owning.Err() == nil {
+			r.log.Warn("RabbitMQ node has lost its cluster, since the queue counts no consumer; trying another", watermill.LogFields{"server": current.conn.RemoteAddr().String()})
+			end()
+		}
+	}))
 	alive := r.feed(owning, current, source, acked)
 	end()
 	closed := make(chan struct{})

@@ -25,6 +25,7 @@ type arrival struct {
 	note      *flow.Note // of its last delivery, or nil
 
 	place *list.Element // in answers.owed; nil once the ack or nack is sent
+	taken *list.Element // in answers.intake
 	begun bool          // passed to its handler
 	acked bool          // its ack goes out with the next send
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/headers"
 )
 
@@ -29,6 +30,8 @@ type reader struct {
 	config Config
 	log    *subscription.Log
 	output *subscription.Output
+	queue  *feedback.Queue
+	intake *feedback.Intake
 	// slots has a value for each message in flight, whichever session it is from.
 	slots chan struct{}
 	// sessions has an entry for each session that is read, or has messages to settle.
@@ -63,6 +66,7 @@ func (r *reader) run(ctx, stopping, patience context.Context, current *session) 
 	for {
 		if current != nil {
 			began := time.Now()
+			current.answers.intake = r.intake
 			r.output.StayWhile(current.answers.hasScarce)
 			serve(ctx, stopping, patience, current)
 			if time.Since(began) > longestRest {

@@ -74,9 +74,7 @@ func open(ctx context.Context, config Config, use func(*session, Config) error) 
 func abortable(ctx context.Context, settings amqp.Config) (_ amqp.Config, keep func()) {
 	dial := settings.Dial
 	if dial == nil {
-		dial = func(network, address string) (net.Conn, error) {
-			return (&net.Dialer{Timeout: reach.DialTimeout}).DialContext(ctx, network, address)
-		}
+		dial = func(network, address string) (net.Conn, error) { return reach.DialAny(ctx, network, address) }
 	}
 	stop := func() bool { return true }
 	settings.Dial = func(network, address string) (net.Conn, error) {
@@ -189,4 +187,7 @@ func hasCause(reason error) bool {
 }
 
 // close closes the connection; what is not acked goes back into the queue.
-func (s *session) close() { _ = s.conn.CloseDeadline(time.Now().Add(answerTimeout)) }
+func (s *session) close() {
+	_ = s.conn.CloseDeadline(time.Now().Add(answerTimeout))
+	s.answers.forsake()
+}

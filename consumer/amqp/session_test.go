@@ -5,6 +5,7 @@ import (
 	"net"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/stretchr/testify/require"
@@ -18,6 +19,7 @@ func TestAbortable_ClosesAConnectionOnlyUntilItIsKept(t *testing.T) {
 			defer servers.Close()
 			ctx, cancel := context.WithCancel(t.Context())
 			settings, keep := abortable(ctx, amqp.Config{Dial: func(string, string) (net.Conn, error) { return own, nil }})
+			require.Equal(t, 6*time.Second, settings.Heartbeat)
 			conn, err := settings.Dial("tcp", "broker")
 			require.NoError(t, err)
 			if kept {

@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -83,15 +84,15 @@ func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 				return nil, err
 			}
 		}
-		if risk := feedback.SubscriptionOf(ctx).Risk; risk != nil {
-			risk.Store(&config.risk)
-		}
+		queue := cmp.Or(feedback.SubscriptionOf(ctx).Queue, new(feedback.Queue))
+		queue.Risk.Store(&config.risk)
 		config.warnIfUnbound(ctx, exchange)
 		first, err := open(ctx, config, (*session).consume)
 		if err != nil {
 			return nil, err
 		}
 		one := newReader(config, output)
+		one.queue, one.intake = queue, feedback.SubscriptionOf(ctx).Intake
 		return func(ctx, stopping, patience context.Context) { one.run(ctx, stopping, patience, first) }, nil
 	}
 	logger := s.config.Logger.With(watermill.LogFields{"queue": s.config.Queue})

@@ -36,9 +36,20 @@ var faultyServices = map[string]fault{
 	"gives its events random IDs": {"first delivery", "The handler gives its messages other IDs on each run", serving(func(ctx context.Context, _ pgx.Tx, o typedOrder) error {
 		return oncebox.Publish(ctx, "invoices", o, func(m *outbox.Message) { m.ID = rand.Text() })
 	})},
-	"gives its events random keys too": {"first delivery", "Make such keys with oncebox.StableID", serving(func(ctx context.Context, _ pgx.Tx, _ typedOrder) error {
+	"gives its events random keys too": {"first delivery", "make them with oncebox.StableID", serving(func(ctx context.Context, _ pgx.Tx, _ typedOrder) error {
 		return oncebox.Publish(ctx, "invoices", typedOrder{rand.Text()}, func(m *outbox.Message) { m.ID = rand.Text() })
 	})},
+	"takes the keys of its events from a sequence": {"crash before COMMIT", "the numbers of a sequence", func(t *testing.T, db *consumertest.Database, c *consumertest.Case) {
+		_, err := db.Pool.Exec(t.Context(), `DROP SEQUENCE IF EXISTS public.invoice_numbers; CREATE SEQUENCE public.invoice_numbers`)
+		require.NoError(t, err)
+		serving(func(ctx context.Context, tx pgx.Tx, _ typedOrder) error {
+			var invoice typedOrder
+			if err := tx.QueryRow(ctx, `SELECT nextval('public.invoice_numbers')::text`).Scan(&invoice.ID); err != nil {
+				return err
+			}
+			return oncebox.Publish(ctx, "invoices", invoice)
+		})(t, db, c)
+	}},
 	"starts its saga outside the transaction": {
 		"crash before COMMIT", "sagas started: 1", leaving("saga", func(context.Context) context.Context { return context.Background() }),
 	},

@@ -132,10 +132,7 @@ func (s *trial) firstDelivery() {
 		s.fails(now, s.once, "One message has other effects on another database, so that no situation can be compared with it. Leave out of "+
 			"Case.Effects what differs from run to run, such as times and generated ids.")
 	}
-	if !slices.Equal(s.Harness.publishedKeys(), s.once.made) { // tests of earlier releases have passed with it
-		s.Log("The handler gives its events other keys on each run. After a restore it runs again, and its events then take effect twice. " +
-			"Make such keys with oncebox.StableID.")
-	}
+	s.wantsSameKeys()
 	if !slices.Equal(s.Harness.chosenIDs(), s.once.ids) {
 		report := s.Log // tests of earlier releases have passed with it
 		if s.Harness.ofService {
@@ -143,6 +140,15 @@ func (s *trial) firstDelivery() {
 		}
 		report("The handler gives its messages other IDs on each run. If a failover loses its commit, both runs are published, and receivers " +
 			"that go by the ID take them for two. Leave the ID empty, and it is derived; for a bus of package cqrs, let its marshaler's NewUUID return \"\".")
+	}
+}
+
+// wantsSameKeys also finds a key from a sequence, if a run was rolled back before.
+func (s *trial) wantsSameKeys() {
+	s.Helper()
+	if keys := s.Harness.publishedKeys(); len(keys) == len(s.once.made) && !slices.Equal(keys, s.once.made) {
+		s.Error("The handler gives its events other keys on each run, as random IDs and the numbers of a sequence are. After a restore it runs again, " +
+			"and its events then take effect twice. Take such keys from the message, or make them with oncebox.StableID.")
 	}
 }
 
@@ -183,6 +189,7 @@ func (s *trial) nothingCommitted() {
 	switch {
 	case left.equal(s.none):
 		s.wantsOnce(again)
+		s.wantsSameKeys()
 	case !again.Acked:
 		s.fails(now, s.once, "%s the message can't be handled any more, since a part of its effect is there already: %v.\n\t%s", s.after, again.reason(), s.Harness.outside())
 	case now.equal(s.once):

@@ -111,6 +111,7 @@ func (c *connection) Standing(ctx context.Context, _, topic string, _ horizon.Ma
 		found.Risks = []string{fmt.Sprintf("the redrive policy of its queue takes a message away after %d receives", q.mostReceives)}
 	}
 	if visible, has := said.Attributes["ApproximateNumberOfMessages"]; has {
+		found.Waiting = new(int64(number(visible)))
 		found.Unread = new(int64(number(visible) + number(said.Attributes["ApproximateNumberOfMessagesNotVisible"])))
 	}
 	return found, nil

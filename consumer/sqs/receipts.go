@@ -1,6 +1,7 @@
 package sqs
 
 import (
+	"container/list"
 	"context"
 	"slices"
 	"strconv"
@@ -18,8 +19,9 @@ import (
 // receipt is one receive of a message.
 type receipt struct {
 	types.Message
-	group string    // empty on a standard queue, where a group means no order
-	asked time.Time // before the receive
+	group string        // empty on a standard queue, where a group means no order
+	asked time.Time     // before the receive
+	taken *list.Element // in the reader's intake
 	// note is that of its last delivery, or nil. Only its worker uses it.
 	note *flow.Note
 
@@ -61,7 +63,7 @@ func (r *reader) newReceipts() *receipts { return &receipts{reader: r, woken: ma
 
 func (all *receipts) take(messages []types.Message, asked time.Time) (taken []*receipt) {
 	for _, one := range messages {
-		r := &receipt{Message: one, asked: asked, hiddenUntil: time.Now().Add(all.config.Visibility)}
+		r := &receipt{Message: one, asked: asked, taken: all.intake.Take(), hiddenUntil: time.Now().Add(all.config.Visibility)}
 		if all.queue.fifo {
 			r.group = one.Attributes["MessageGroupId"]
 		}
@@ -81,6 +83,7 @@ func (all *receipts) hasScarce() bool {
 }
 
 func (all *receipts) ack(one *receipt) {
+	all.intake.Settle(one.taken, true)
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if one.state, all.acks = acked, all.acks+1; all.acks >= mostInRequest {
@@ -92,6 +95,7 @@ func (all *receipts) ack(one *receipt) {
 func (all *receipts) giveBack(some []*receipt, asked time.Duration, blameless bool) {
 	for _, one := range some {
 		all.warnOfBudgets(one)
+		all.intake.Settle(one.taken, false)
 	}
 	due := time.Now().Add(all.queue.delayOf(some, asked, blameless))
 	all.mu.Lock()

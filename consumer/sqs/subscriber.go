@@ -121,6 +121,7 @@ type reader struct {
 	output *subscription.Output
 	log    *subscription.Log
 	brake  *feedback.Brake
+	intake *feedback.Intake
 	typed  bool // see receipt.decode
 }
 
@@ -132,6 +133,7 @@ func (s *Subscriber) newReader(ctx context.Context, topic string, output *subscr
 	r := &reader{
 		config: s.config, queue: q, output: output, log: subscription.NewLog(s.config.Logger, watermill.LogFields{"queue": topic}),
 		typed: ctx.Value(payload.Typed{}) != nil, brake: cmp.Or(feedback.SubscriptionOf(ctx).Brake, new(feedback.Brake)),
+		intake: feedback.SubscriptionOf(ctx).Intake,
 	}
 	r.warnOfPolicy()
 	return r, nil

@@ -333,7 +333,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: 'The database of {{ $labels.job }} seems to have gone back, and no restore was begun'
-          description: 'Payments may be made again. `oncebox stuck` shows the sign.'
+          description: 'Payments wait, or may be made again. `oncebox stuck` says which, and shows the sign.'
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#restores
 
       - alert: OnceboxEffectAfterUndoing
@@ -344,6 +344,15 @@ groups:
           summary: 'A step of a saga has taken effect after it was undone: see the letters of {{ $labels.of }}'
           description: 'A payment or a reservation may stand for an order that was rolled back. `oncebox dead list --forecast undone` lists the letters.'
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#effects-after-undoing
+
+      - alert: OnceboxSagaAwaitsLetter
+        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"awaited_letters"}) > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: 'Sagas will turn back, since their commands are dead letters of {{ $labels.of }}'
+          description: 'Paid orders may then be refunded. `oncebox dead causes` says when, and prints the next command.'
+          runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#dead-letters
 
       - alert: OnceboxConsumerDown
         expr: max without (instance, pod) (oncebox_needs_operator{rule=~"consumer_no_process"}) > 0

@@ -517,6 +517,16 @@ tests:
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxEffectAfterUndoing", severity="page", alertstate="firing"})', eval_time: 10m, exp_samples: []}
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxEffectAfterUndoing", severity="page", alertstate="firing"})', eval_time: 12m, exp_samples: [{labels: '{job="over"}', value: 1}]}
 
+  - name: OnceboxSagaAwaitsLetter, page
+    interval: 1m
+    input_series:
+      - {series: 'oncebox_needs_operator{job="over", rule="awaited_letters", of="shop"}', values: '0x9 1x30'}
+      - {series: 'oncebox_needs_operator{job="below", rule="awaited_letters"}', values: '0x40'}
+      - {series: 'oncebox_needs_operator{job="below", rule="dead_letters", of="shop"}', values: '1x40'}
+    promql_expr_test:
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxSagaAwaitsLetter", severity="page", alertstate="firing"})', eval_time: 10m, exp_samples: []}
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxSagaAwaitsLetter", severity="page", alertstate="firing"})', eval_time: 12m, exp_samples: [{labels: '{job="over"}', value: 1}]}
+
   - name: OnceboxConsumerDown, page
     interval: 1m
     input_series:

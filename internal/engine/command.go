@@ -140,14 +140,15 @@ func (c *Core) RestoredUntil() time.Time { return c.restores.Known().Until }
 // no later than its message.
 func (c *Core) MayHaveBegun(ctx context.Context, sent time.Time) (bool, error) {
 	state, lineage := c.restores.Known(), c.lineage()
-	if state.Sign != "" || !state.Until.IsZero() && sent.Add(-age.Skew).Before(state.Until) {
+	run, isLeased := ctx.Value(settlementKey{}).(*settlement)
+	isLeased = isLeased && run.of == c && run.lease != nil
+	if state.Sign != "" || !state.Until.IsZero() && sent.Add(-age.Skew).Before(state.Until) && (!isLeased || !run.released) {
 		return true, nil
 	}
 	if lineage != nil && len(lineage.Earlier) > 0 && (lineage.Until.IsZero() || sent.Add(-age.Skew).Before(lineage.Until)) {
 		return true, nil
 	}
-	run, isLeased := ctx.Value(settlementKey{}).(*settlement)
-	if !isLeased || run.of != c || run.lease == nil {
+	if !isLeased {
 		return false, nil
 	}
 	if !run.fresh {
@@ -166,6 +167,8 @@ type Undoer interface {
 type Undoing struct {
 	// Prevented means that the intent has not succeeded, and never will run.
 	Prevented bool
+	// Released means that an operator has found it without effect before that.
+	Released bool
 	// Unknown means that its outcome is not known yet. Without either, it has succeeded, or its recovery path has abandoned it.
 	Unknown bool
 	// Partly names its calls if it may have moved money all the same, and is otherwise empty.
@@ -231,6 +234,13 @@ func (l *Leased) prevented(ctx context.Context, key dedup.Key) (Undoing, error) 
 		return Undoing{}, err
 	}
 	found := Undoing{Prevented: true}
+	if l.roles.Auditing != nil && !l.RestoredUntil().IsZero() {
+		trail, err := l.roles.Auditing.Trail(ctx, store.TrailQuery{About: store.AboutRecord, ClaimID: d.claim.ID}, 1)
+		if err != nil && !errors.Is(err, store.ErrNoRights) {
+			return Undoing{}, err
+		}
+		found.Released = len(trail) > 0 && trail[0].Verb == string(store.ResolveReopened)
+	}
 	if done, is := errors.AsType[*partly.DoneError](withEffects(errors.New("the command has failed"), made)); is && (done.Money || done.Last) {
 		found.Partly = done.Error()
 	}

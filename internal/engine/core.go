@@ -165,6 +165,10 @@ type Service struct {
 	Skips *time.Time
 	// OtherKeys points to the time up to which a restored store may have claims under other keys, or to zero. It is set as early.
 	OtherKeys *time.Time
+	// Newest points to the time after which a timestamp shows that the message has come since the restore, or to zero. It is set as early.
+	Newest *time.Time
+	// Failure is nil, or returns why a copy of a failed message would fail again, if that is known.
+	Failure func(ctx context.Context, message feedback.Envelope) error
 }
 
 // JoinService makes the consumer a part of a service. Call it before the consumer is added to a router.

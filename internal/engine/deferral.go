@@ -313,6 +313,9 @@ func (c *Core) putAside(ctx context.Context, d *delivery, message store.Deferred
 		c.LogFault(ctx, slog.LevelWarn, "too many messages are deferred: further ones stay with the broker, and may hold others up", facts...)
 		return errDeferLimit
 	}
+	if message.Stamp.IsZero() && c.restores.Known().Open { // without its age, a new message would pass for a lost one
+		message.Stamp = d.stamp
+	}
 	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
 	err := d.deferral.retrier.Defer(recording, message, delay)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/sagas/address"
+	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -62,6 +63,19 @@ func (l *Leased) Forestall(ctx context.Context, key dedup.Key) (bool, error) {
 // command's own record can't be written then, and it may be released and taken again before the compensation returns.
 func noteOfUndoing(command dedup.Key) dedup.Key {
 	return dedup.Key{Scope: command.Scope, ID: dedup.JoinParts(command.ID, "undoing has come")}
+}
+
+// noteHeldUndoing leaves that note for a compensation that a restore holds, since an operator may release its command first.
+func (l *Leased) noteHeldUndoing(ctx context.Context, e *leasedDelivery) error {
+	if e.restored == "" || e.isCall() || l.service.Receiver == letter.AnswersItself || !address.UndoesCommand(e.message.Metadata) {
+		return nil
+	}
+	to, err := address.From(e.message.Metadata)
+	if err != nil {
+		return nil //nolint:nilerr // its handler reports that
+	}
+	_, err = l.forestall(ctx, l.newLeasedDelivery(Input{Key: noteOfUndoing(to.Action().Key())}), l.seal)
+	return err
 }
 
 // isUndone reports whether a delivery is a command that has such a note, and no call that may have had an effect.

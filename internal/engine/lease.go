@@ -149,7 +149,8 @@ type settlement struct {
 	// These are the run's, for [Core.MayHaveBegun].
 	calls store.ProviderCalls
 	lease *store.RecordLease
-	fresh bool
+	// released means that an operator has found the intent without effect, after a restore or a sweep.
+	fresh, released bool
 
 	mu      sync.Mutex
 	writes  []func(ctx context.Context) error

@@ -76,6 +76,10 @@ func (l *Leased) park(ctx context.Context, e *leasedDelivery, o *owned) Outcome 
 	if e.superseded {
 		reason = parked.Superseded
 	}
+	if err := l.noteHeldUndoing(ctx, e); err != nil {
+		released := l.release(ctx, o, store.Release{Reason: reason})
+		return l.unavailable(ctx, e, l.classOf(err), errors.Join(err, released))
+	}
 	return l.bury(ctx, e, o, event, dedup.ClassIndeterminate, e.stillFinal(unresolved(reason)), nil)
 }
 

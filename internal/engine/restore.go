@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -56,7 +57,9 @@ func (c *Core) cutoffs(restored whole.State) age.Cutoffs {
 
 // withOrigin passes the age of a delivery on to the sagas, calls and messages that its handler starts.
 func (c *Core) withOrigin(ctx context.Context, d *delivery) context.Context {
-	switch at, inHeaders := c.cutoffs(c.restores.Known()).Inherited(d.times(ctx)); {
+	times, newest := d.times(ctx), c.service.Newest
+	times.Since = newest != nil && !newest.IsZero() && !d.isCall() && times.Replayable && d.stamp.After(*newest)
+	switch at, inHeaders := c.cutoffs(c.restores.Known()).Inherited(times); {
 	case inHeaders:
 		return restore.PassOn(ctx, at)
 	case !at.IsZero():
@@ -72,6 +75,19 @@ func (c *Core) readRestores(ctx context.Context) {
 		return
 	}
 	_, _ = c.restores.Held(ctx, c.roles)
+}
+
+var errGoneBack = fmt.Errorf("%w: the database has gone back, and waits for an operator", ErrBusy)
+
+// endIfGoneBack keeps an outside effect from running. It stores nothing, so either answer of the operator finds the intent as it was.
+func (l *Leased) endIfGoneBack(ctx context.Context, e *leasedDelivery, _ *owned) (_ Outcome, ended bool) {
+	if l.endpoint != nil {
+		return Outcome{}, false
+	}
+	if state, _ := l.restores.Held(ctx, l.roles); !state.Proven { // after an error, the read for its lease fails too
+		return Outcome{}, false
+	}
+	return l.retryLater(ctx, e.delivery, e.event(EventBusy), dedup.NotNow(dedup.RetryAfter(errGoneBack, whole.Pause))), true
 }
 
 // awaitsReplay reports whether a retry is from the backup, and may depend on what is still to be replayed. Later ones are part of the replay.

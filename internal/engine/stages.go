@@ -22,6 +22,10 @@ func allStages() []stage {
 			batch:  (*Transactional).redeliverSingly,
 			leased: (*Leased).endIfCutOff,
 		},
+		{ // The store has lost writes, and no operator has answered yet.
+			when:   beforeClaim,
+			leased: (*Leased).endIfGoneBack,
+		},
 		{ // A process in observe mode has had the message. A leased consumer finds that with its record, in claim.
 			when:  beforeClaim,
 			holds: (*Transactional).anyObserved,

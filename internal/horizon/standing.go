@@ -17,6 +17,8 @@ type Standing struct {
 	Unread *int64
 	// Rough means that Unread is an estimate, or leaves out the messages in flight. So 0 does not prove that all are finished.
 	Rough bool
+	// Waiting counts the messages of a queue that no process has taken. Only a broker whose subscriber feeds a feedback.Intake sets it.
+	Waiting *int64
 	// Oldest is the timestamp of the oldest unread message, or zero if the broker does not tell.
 	Oldest time.Time
 	// Members counts the group's readers, or is nil if the broker does not tell.

@@ -170,3 +170,14 @@ func (c *Client) HasReadSince(_ context.Context, group, name string, since time.
 	g, ok := c.log.topic(name).groups[group]
 	return ok && c.connected() && g.lastAck.After(since)
 }
+
+// Newest returns the time of a topic's last message; see whole.Positioned.
+func (c *Client) Newest(_ context.Context, name string) (newest time.Time, err error) {
+	err = c.request(name, func(t *topic) error {
+		if newest = time.Unix(0, 0); len(t.messages) > 0 {
+			newest = t.messages[len(t.messages)-1].At
+		}
+		return nil
+	})
+	return newest, err
+}

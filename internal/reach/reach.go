@@ -11,13 +11,9 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/oncebox/oncebox/internal/unavailable"
 )
-
-// DialTimeout bounds a dial to a broker. Go shares it among the addresses of a name, so a silent node of a cluster costs about 2 s.
-const DialTimeout = 5 * time.Second
 
 // ErrNoPool is the error of a broker that needs the pool of a service that has none.
 var ErrNoPool = errors.New("Pool: missing, and the service's database has no pool of pgx to lend")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/repair/census"
+	"github.com/oncebox/oncebox/internal/restore/backup"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/standing"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -138,8 +139,11 @@ func (a AcknowledgeLoss) Plan(ctx context.Context, st *roles.Store) (standing.Lo
 	if err != nil {
 		return standing.Loss{}, err
 	}
-	if own := all.Consumers[a.Consumer]; own != nil {
+	if own := all.Consumers[a.Consumer]; own != nil && (own.Standing.Loss.Exists() || st.Contracts == nil) {
 		return own.Standing.Loss, nil
+	} else if own != nil {
+		losses, err := backup.Unreplayed(ctx, st, standing.Facts{a.Consumer: own.Standing})
+		return losses[a.Consumer], err
 	}
 	return standing.Loss{}, mistaken(remarkf("there is no such consumer; `%v` lists them", ListConsumers{}))
 }
@@ -148,6 +152,8 @@ func (a AcknowledgeLoss) Plan(ctx context.Context, st *roles.Store) (standing.Lo
 func (a AcknowledgeLoss) Do(ctx context.Context, st *roles.Store) (standing.Loss, error) {
 	if loss, err := a.Plan(ctx, st); err != nil || !loss.Exists() {
 		return loss, err
+	} else if loss.Unreplayed {
+		return loss, backup.Forget(ctx, st.Contracts, a.Consumer)
 	}
 	return standing.Acknowledge(ctx, st, a.Consumer, a.Who, a.Why)
 }

@@ -171,6 +171,9 @@ var prospectWords = map[store.Prospect]Words{
 	store.Gone:             {"gone", "Another operator has redriven or dropped it."},
 }
 
+// UndoneWords are for the letters of which [triage.IsUndone] holds.
+var UndoneWords = Words{"will stay: too late, and its saga has undone all", "If the compensations take back what such an event reports, as a refund does, nothing is left to do."}
+
 // WordsOf returns the description of a prospect.
 func WordsOf(prospect store.Prospect) Words { return prospectWords[prospect] }
 

@@ -94,6 +94,7 @@ type Cause string
 // The causes.
 const (
 	InDeferral Cause = "deferral"
+	InLetter   Cause = "letter"
 	InOutbox   Cause = "outbox"
 )
 
@@ -124,5 +125,11 @@ func (f Fact) HasFinished(from, until time.Time) (finished, known bool) {
 	if f.Loss.Exists() && f.Loss.Since.After(from) {
 		return false, true
 	}
-	return !f.Finished.Before(until), !f.Finished.IsZero() || f.Paused
+	upTo := f.Finished
+	for _, one := range f.Readers {
+		if !one.Finished.IsZero() && f.At.Sub(one.Seen) < missedAfter && (upTo.IsZero() || one.Finished.Before(upTo)) {
+			upTo = one.Finished
+		}
+	}
+	return !upTo.Before(until), !upTo.IsZero() || f.Paused
 }

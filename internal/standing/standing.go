@@ -66,6 +66,8 @@ type Reader struct {
 	Seen   time.Time `json:"seen"`
 	Began  time.Time `json:"began,omitzero"`
 	Failed time.Time `json:"failed,omitzero"`
+	// Finished is set on a queue for which timeouts wait: all messages from before then have left it, and this process has acked its share.
+	Finished time.Time `json:"finished,omitzero"`
 	// Failures counts the looks since Seen.
 	Failures int `json:"failures,omitempty"`
 	// Beats means that it looks again within BusyEvery. A process does so for one of its consumers, while others run that too.
@@ -102,6 +104,8 @@ type Loss struct {
 	// Count is the most messages that it has cost. If Remade is set, an unknown number comes on top.
 	Count  int64 `json:"count,omitempty"`
 	Remade bool  `json:"remade,omitempty"`
+	// Unreplayed means that the store has lost them, and the broker still has them; see backup.Unreplayed.
+	Unreplayed bool `json:"-"`
 	// After is the time up to which the consumer had finished its topic before, or zero. Where names the positions of the latest gap.
 	After time.Time `json:"after,omitzero"`
 	Where string    `json:"where,omitempty"`

@@ -113,6 +113,8 @@ type Selection struct {
 	Prospect store.Prospect
 	// Holding selects the letters that hold their ordering key.
 	Holding bool
+	// Undone selects those of which [IsUndone] holds.
+	Undone bool
 }
 
 // Flags returns the equivalent flags of `oncebox dead`.
@@ -133,6 +135,9 @@ func (s Selection) Flags() (flags []string) {
 	}
 	if s.Holding {
 		flags = append(flags, "--holding")
+	}
+	if s.Undone {
+		flags = append(flags, "--undone")
 	}
 	return flags
 }
@@ -157,7 +162,7 @@ func (s Selection) Each(ctx context.Context, st *roles.Store, limit int, visit f
 
 func (s Selection) each(ctx context.Context, st *roles.Store, limit int, visit func(store.Forecast), hasCause func(store.StoredLetter) bool) error {
 	query := store.LetterQuery{Consumer: s.Consumer, Class: s.Class, Topic: s.Topic, Before: s.Until} // each id comes after the zero BeforeID
-	byForecast := s.Prospect != "" || s.Holding
+	byForecast := s.Prospect != "" || s.Holding || s.Undone
 	for more := true; more && limit > 0; {
 		page := 1000
 		if s.Cause == "" && !byForecast {
@@ -180,6 +185,13 @@ func (s Selection) each(ctx context.Context, st *roles.Store, limit int, visit f
 			return err
 		}
 		for i, one := range forecasts {
+			if s.Undone {
+				if is, err := IsUndone(ctx, st, letters[i]); err != nil {
+					return err
+				} else if !is {
+					continue
+				}
+			}
 			if limit > 0 && one.Prospect != store.Gone && (s.Prospect == "" || one.Prospect == s.Prospect) && (one.Holds || !s.Holding) {
 				one.Letter = letters[i] // as it was selected
 				visit(one)

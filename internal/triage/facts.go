@@ -41,9 +41,10 @@ type Facts struct {
 	Blocked   int64
 	BlockedAt time.Time
 
-	traffic traffic.Record
-	lapse   Lapse
-	split   string // how two relays differ
+	unreplayed map[string]standing.Loss
+	traffic    traffic.Record
+	lapse      Lapse
+	split      string // how two relays differ
 }
 
 // Store is what [Gather] needs. It also asks for [store.DeferralReader], [store.Staleness], [store.ReportFinder],

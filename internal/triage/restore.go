@@ -4,7 +4,9 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
+	"github.com/oncebox/oncebox/internal/restore/age"
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 )
@@ -19,7 +21,7 @@ func (f *Facts) FindRestore(ctx context.Context, st *roles.Store) (err error) {
 
 func (f Facts) ofRestore() (needs []Need) {
 	if f.Restore.Sign != "" {
-		needs = append(needs, GoneBack.state("database", f.Restore.Noticed, f.Restore.Sign))
+		needs = append(needs, GoneBack.state("database", f.Restore.Noticed, f.Restore.Sign+"; "+f.Restore.Outlook()))
 	}
 	if f.Restore.Open {
 		open := OpenRestore.state("database", f.Restore.Until, f.Outbox.Delayed)
@@ -34,7 +36,10 @@ type RestoreLeft struct {
 	// Replaying are the consumers that are not known to have finished all from before the restore, and Untold those whose broker can't tell.
 	Replaying, Untold []string
 	// Unwatched are the consumers of messages for which no service asks a broker, as in a loop. Nobody rewinds them, or sees their replay.
-	Unwatched []string
+	// Observing are those of them that skip no duplicate. Unrewound are those of Replaying that run in a release which does not rewind.
+	Unwatched, Observing, Unrewound []string
+	// FirstMinute is for how long new payments are still held.
+	FirstMinute time.Duration
 	// Holding are the consumers with records whose outcome is unknown, and Unbooked those where all of these are known to be paid.
 	Holding, Unbooked []string
 	// Sign says why the store seems to have gone back once more, or is empty.
@@ -43,7 +48,8 @@ type RestoreLeft struct {
 
 // RestoreLeft needs Whole, Reports, Restore, Standings and Unbooked.
 func (f Facts) RestoreLeft() (left RestoreLeft) {
-	left.Sign = f.Restore.Sign
+	left.Sign, left.Unrewound = f.Restore.Sign, slices.Sorted(maps.Keys(f.unreplayed))
+	left.FirstMinute = max(f.Restore.Until.Add(age.Skew).Sub(f.Whole.Now), 0)
 	for _, name := range slices.Sorted(maps.Keys(f.Standings)) {
 		switch fact := f.Standings[name]; {
 		case fact.At.IsZero(), fact.HasReplayed(f.Restore.Until):
@@ -57,7 +63,9 @@ func (f Facts) RestoreLeft() (left RestoreLeft) {
 	for _, one := range f.Reports {
 		name := one.Consumer.Name // a loop reports only while it gets messages, so an old report does not show that it had ended
 		if one.Settings.Front == "messages" && !one.Settings.Retired && f.Standings[name].At.IsZero() && !slices.Contains(left.Unwatched, name) {
-			left.Unwatched = append(left.Unwatched, name)
+			if left.Unwatched = append(left.Unwatched, name); one.Consumer.Shadow {
+				left.Observing = append(left.Observing, name)
+			}
 		}
 	}
 	slices.Sort(left.Unwatched)
@@ -80,16 +88,23 @@ func (l RestoreLeft) String() string {
 	}
 	known, now, step := "the replay is over, so ", "now ", "end it once clients have stopped retrying"
 	switch {
+	case len(l.Unrewound) > 0:
+		known, step = "", "deploy the current release for "+quoted(l.Unrewound)+", or move each one's group back to where it stood at the backup: its release does not rewind"
 	case len(l.Replaying) > 0:
 		known, step = "", "wait for the replay of "+quoted(l.Replaying)+", which must have started since, and not be paused"
 	case len(l.Holding) > 0:
-		step = "reconcile the payments of " + quoted(l.Holding)
+		if step = "reconcile the payments of " + quoted(l.Holding); l.FirstMinute > 0 {
+			step += ", with an export that you take in " + Age(l.FirstMinute) + " or later, since new payments are held until then"
+		}
 	case len(l.Unbooked) > 0:
 		step = "book the payments of " + quoted(l.Unbooked) + " by hand, and complete their records"
 	case len(l.Untold) > 0:
 		known, now, step = "", "", "end it once the senders of "+quoted(l.Untold)+" have sent again, and clients have stopped retrying"
 	default:
 		now = ""
+	}
+	if len(l.Observing) > 0 {
+		step += ". But " + quoted(l.Observing) + " in observe mode repeats all that it reads again, so move that to exactly what your books lack"
 	}
 	if len(l.Unwatched) > 0 {
 		return "no service replays for " + quoted(l.Unwatched) + ", so move each one's group back to before where it stood at the backup, " +

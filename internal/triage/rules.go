@@ -13,6 +13,7 @@ const (
 	UnknownOutcomes Kind = "unknown_outcomes"
 	PaidUnbooked    Kind = "paid_unbooked"
 	LateEffects     Kind = "late_effects"
+	AwaitedLetters  Kind = "awaited_letters"
 	LostMessages    Kind = "messages_lost"
 	BacklogDrops    Kind = "backlog_retention"
 	GoneBack        Kind = "gone_back"
@@ -90,6 +91,9 @@ var Rules = []Rule{{
 }, {
 	Kind: LateEffects, Noun: "steps that took effect after their undoing", one: "step that took effect after its undoing", Urgent: true,
 	Alert: "OnceboxEffectAfterUndoing", Runbook: "effects-after-undoing",
+}, {
+	Kind: AwaitedLetters, Noun: "dead letters for which sagas wait", one: "dead letter for which a saga waits", Urgent: true,
+	Alert: "OnceboxSagaAwaitsLetter", Runbook: "dead-letters",
 }, {
 	Kind: LostMessages, says: "%s", Urgent: true,
 	Alert: "OnceboxMessagesLost", Runbook: "lost-messages",

@@ -65,6 +65,9 @@ func (c Cause) Steps() string {
 	for i, one := range c.Forecasts {
 		letters[i] = one.Letter
 	}
+	if count, first := Awaited(letters, time.Now()); count > 0 {
+		return stepsOf(letters) + "; without an answer, the first saga turns back at " + first.Format(time.RFC3339)
+	}
 	return stepsOf(letters)
 }
 
@@ -93,7 +96,11 @@ func (f *Facts) FindSagaLetters(ctx context.Context, st *roles.Store) error {
 			continue
 		}
 		if len(newest) == firstLetters {
-			permanent, err := lister.ListLetters(ctx, store.LetterQuery{Consumer: one.Name, Class: dedup.ClassPermanent}, mostLetters)
+			which := store.LetterQuery{Consumer: one.Name, Class: dedup.ClassPermanent}
+			if count, _ := Awaited(newest, time.Time{}); count > 0 { // it takes commands, and no answers
+				which.Class, newest = "", nil
+			}
+			permanent, err := lister.ListLetters(ctx, which, mostLetters)
 			if err != nil {
 				return err
 			}
@@ -129,7 +136,21 @@ func (f Facts) ofLetters(of store.ConsumerState) []Need {
 		const against = " against which the saga has acted"
 		urgent[0].Noun, urgent[0].What = "answers"+against, plural.Counted(urgent[0].Count, "answer")+against
 	}
+	if count, first := Awaited(f.SagaLetters[of.Name], f.Whole.Now); count > 0 && !of.Shadow {
+		needs = append(needs, AwaitedLetters.counted(of.Name, count, time.Time{})...)
+		needs[len(needs)-1].What += ": the first turns back in " + Age(first.Sub(f.Whole.Now))
+	}
 	return append(needs, withSteps(urgent, late)...)
+}
+
+// Awaited counts the letters of commands whose sagas turn back after a time, and returns when the first does.
+func Awaited(letters []store.StoredLetter, now time.Time) (count int64, first time.Time) {
+	for _, one := range letters {
+		if at := letter.DeadlineOf(one.Reason); at.After(now) {
+			count, first = count+1, earlier(first, at)
+		}
+	}
+	return count, first
 }
 
 func withSteps(needs []Need, letters []store.StoredLetter) []Need {

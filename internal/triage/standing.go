@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/restore/backup"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/standing"
 	"github.com/oncebox/oncebox/internal/text/plural"
@@ -23,6 +24,11 @@ const reportsWithin = 90 * time.Second
 func (f *Facts) FindStandings(ctx context.Context, st *roles.Store) (err error) {
 	if f.Standings, err = standing.Load(ctx, st); err != nil {
 		return err
+	}
+	if f.Restore.Replays() {
+		if f.unreplayed, err = backup.Unreplayed(ctx, st, f.Standings); err != nil {
+			return err
+		}
 	}
 	for i := range f.Whole.Consumers {
 		one := &f.Whole.Consumers[i]
@@ -97,6 +103,9 @@ func (f Facts) ofStandings() (needs []Need) {
 			lost.Count = fact.Loss.Count
 			needs = append(needs, lost)
 		}
+		if loss, has := f.unreplayed[name]; has && !fact.Loss.Exists() {
+			needs = append(needs, LostMessages.state(name, loss.Since, loss))
+		}
 		if fact.IsHolding(f.Whole.Now) {
 			needs = append(needs, f.ofHeld(name, fact))
 		}
@@ -121,7 +130,9 @@ func (f Facts) ofHeld(name string, fact standing.Fact) Need {
 	case f.Pauses.Has(name):
 		why = "this consumer is paused"
 	case held.Cause == standing.InOutbox:
-		why = "their events may still be in the outbox"
+		why = "their events or answers may still be in the outbox"
+	case held.Cause == standing.InLetter:
+		why = "their events may be dead letters of this consumer, which you must redrive or drop"
 	case finished:
 		why = "this consumer has deferred the answer or the event"
 	case fact.Loss.Exists():

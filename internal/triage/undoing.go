@@ -62,6 +62,15 @@ func UndoingOf(ctx context.Context, st *roles.Store, one store.StoredLetter) (u 
 	return u, err
 }
 
+// IsUndone reports whether a letter is a late event whose saga has ended, and has compensated all its steps.
+func IsUndone(ctx context.Context, st *roles.Store, one store.StoredLetter) (bool, error) {
+	if !letter.Says(one.Reason, letter.ErrLateEvent) || letter.Says(one.Reason, letter.ErrSecondEvent) {
+		return false, nil
+	}
+	u, err := UndoingOf(ctx, st, one)
+	return u.Status == store.SagaRolledBack && StepList(u.Undone) != "" && len(u.Kept) == 0, err
+}
+
 type stepRule struct {
 	Name, Undo string
 	Event      bool

@@ -185,7 +185,7 @@ func TestTimeout_WaitsForEventsInTheOutbox(t *testing.T) {
 		send(m.shop, "news", Approved{fmt.Sprint("e", i), fmt.Sprint("o", i), "ann"})
 	}
 	m.runOut(time.Hour)
-	m.awaitOverdue(`waiting: 30 instances of saga "checkout" wait past the timeout: their events may still be in the outbox`)
+	m.awaitOverdue(`waiting: 30 instances of saga "checkout" wait past the timeout: their events or answers may still be in the outbox`)
 	require.NoError(t, m.stop())
 	m.runOut(time.Hour)
 

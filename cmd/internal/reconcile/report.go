@@ -154,7 +154,10 @@ func (r *report) print() error {
 	for _, what := range compare.Verdicts() {
 		if count := r.view.Counts[what]; count > 0 {
 			r.view.Advice[what] = what.Advice()
-			parts = append(parts, "", fmt.Sprintf("%d %s: %s", count, what, what.Advice()))
+			if what.Done() != "" && r.view.Applied && !slices.ContainsFunc(r.view.Found, func(one divergenceView) bool { return one.What == what && !one.Resolved }) {
+				r.view.Advice[what] = what.Done()
+			}
+			parts = append(parts, "", fmt.Sprintf("%d %s: %s", count, what, r.view.Advice[what]))
 		}
 	}
 	switch err := r.Print(r.view, parts...); {

@@ -18,7 +18,7 @@ import (
 // letterFlags select letters.
 type letterFlags struct {
 	consumer, class, topic, cause, forecast, since, until string
-	holding                                               bool
+	holding, undone                                       bool
 }
 
 func (f *letterFlags) add(to *cobra.Command) {
@@ -31,12 +31,13 @@ func (f *letterFlags) add(to *cobra.Command) {
 	flags.StringVar(&f.since, "since", "", "only letters that last failed at or after this time, as in 2026-01-02T15:04:05Z, or 3d for three days ago")
 	flags.StringVar(&f.until, "until", "", "only letters that last failed at or before this time; use it to exclude new arrivals")
 	flags.BoolVar(&f.holding, "holding", false, "only letters that hold their ordering key, so that later messages wait")
+	flags.BoolVar(&f.undone, "undone", false, "only late events whose saga has ended, and has compensated all its steps")
 }
 
 var causeForm = regexp.MustCompile(`^([0-9a-f]{12})?$`)
 
 func (f letterFlags) selection() (which triage.Selection, err error) {
-	which = triage.Selection{Consumer: f.consumer, Topic: f.topic, Cause: strings.ToLower(f.cause), Holding: f.holding}
+	which = triage.Selection{Consumer: f.consumer, Topic: f.topic, Cause: strings.ToLower(f.cause), Holding: f.holding, Undone: f.undone}
 	if !causeForm.MatchString(which.Cause) {
 		return which, cli.WrongUse("--cause is not 12 hexadecimal digits; see `oncebox dead causes`")
 	}
@@ -121,7 +122,10 @@ func causesCommand() *cobra.Command {
 		var views []causeView
 		var lines []any
 		for _, cause := range causes[:min(limit, len(causes))] {
-			view := viewOfCause(s, cause, which.Holding)
+			view, err := viewOfCause(ctx, s, cause, which.Holding)
+			if err != nil {
+				return err
+			}
 			view.Types = contracts.TypesOf(cause.Forecasts)
 			views, lines = append(views, view), append(append(lines, ""), view.lines()...)
 		}
@@ -129,12 +133,29 @@ func causesCommand() *cobra.Command {
 	})
 }
 
-func viewOfCause(s *cli.Session, cause triage.Cause, holding bool) causeView {
+func viewOfCause(ctx context.Context, s *cli.Session, cause triage.Cause, holding bool) (causeView, error) {
 	view := causeView{
 		Cause: cause.ID, Consumer: cause.Consumer, Class: string(cause.Class), Topic: cause.Topic, Pattern: cause.Pattern,
 		Letters: len(cause.Forecasts), FirstAt: cli.Instant(cause.First), LastAt: cli.Instant(cause.Last), Steps: cause.Steps(),
 	}
-	for _, share := range triage.Shares(cause.Forecasts) {
+	var undone, rest []store.Forecast
+	for _, one := range cause.Forecasts {
+		switch is, err := triage.IsUndone(ctx, s.Roles(), one.Letter); {
+		case err != nil:
+			return view, err
+		case is:
+			undone = append(undone, one)
+		default:
+			rest = append(rest, one)
+		}
+	}
+	if len(undone) > 0 {
+		which := cause.Selection("")
+		which.Holding, which.Undone = holding, true
+		next := s.Here(repair.Line(repair.Drop{Letters: repair.Letters{Selection: which}})) + ` --why ""`
+		view.Forecasts = append(view.Forecasts, shareView{undone[0].Prospect, len(undone), next, repair.UndoneWords})
+	}
+	for _, share := range triage.Shares(rest) {
 		which := cause.Selection(share.Prospect)
 		which.Holding = holding
 		action := repair.ForCause(s.Roles(), share.Forecasts[0], repair.Letters{Selection: which}).Action
@@ -144,7 +165,7 @@ func viewOfCause(s *cli.Session, cause triage.Cause, holding bool) causeView {
 		}
 		view.Forecasts = append(view.Forecasts, shareView{share.Prospect, len(share.Forecasts), next, repair.WordsFor(share.Forecasts[0])})
 	}
-	return view
+	return view, nil
 }
 
 func (v causeView) lines() []any {

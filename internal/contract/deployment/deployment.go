@@ -79,13 +79,19 @@ type Consumer struct {
 	Skips time.Time
 	// OtherKeys is the time up to which a restored store may have its claims under other keys, or zero. SignAll sets it.
 	OtherKeys time.Time
+	// Newest is as in backup.Place. Begin sets it.
+	Newest time.Time
 	// Gate and Lineage are for its subscriber and its engine. Gate is required.
 	Gate    *feedback.Gate
 	Lineage atomic.Pointer[rebuild.Lineage]
+	// Intake is set by Begin, if timeouts wait for the consumer, and its broker is a queue that counts its messages.
+	Intake *feedback.Intake
 
-	sighted atomic.Pointer[sighting]
-	wanted  atomic.Bool // a timeout waits for a look
-	links   links
+	// caughtUp is when the backlog from before the start counts as read, if nothing tells.
+	caughtUp time.Time
+	sighted  atomic.Pointer[sighting]
+	wanted   atomic.Bool // a timeout waits for a look
+	links    links
 	// fed is when the consumers that publish its events were seen to have finished.
 	fed     station
 	outset  *outset // nil if it has stored none

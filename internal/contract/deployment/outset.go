@@ -118,6 +118,9 @@ func (r *Deployment) settleOutsets(ctx context.Context, connection any) (all con
 	}
 	var wrong []error
 	for _, one := range r.Consumers {
+		if seen := all.of(one.Name).Seen(); connection != nil && !seen.IsZero() {
+			one.caughtUp = time.Now().Add(min(now.Sub(seen), mostCatchUp))
+		}
 		err := r.decideOutset(ctx, all, one, connection, now)
 		if errors.Is(err, store.ErrConflict) || errors.Is(err, horizon.ErrHasPosition) { // another process may have been faster
 			if fresh, failed := readContracts(ctx, r.Store, false); failed == nil && fresh.outsets[one.Name] != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/repair"
@@ -74,6 +75,11 @@ func (r *Deployment) beginLooking(ctx context.Context, connection any) {
 	p.process.Host, _ = os.Hostname() // it is only shown
 	if _, p.hasLog = connection.(horizon.Log); p.hasLog {
 		r.look(ctx, r.Store, starting, reading{}, r.Consumers...)
+	}
+	for _, one := range r.Consumers {
+		if role := one.links.known; p.broker != nil && !p.hasLog && (role.Answers || role.Events) {
+			one.Intake = new(feedback.Intake)
+		}
 	}
 }
 
@@ -202,7 +208,7 @@ func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, 
 	case !isSame, why == starting && fact.IsOutdatedBy(seen):
 		fact = standing.Fact{Topic: c.Terms.Topic, Group: c.Terms.Group, Loss: fact.Loss, Sagas: fact.Sagas, Remade: fact.Remade && isSame}
 		look.KeptUp = now.Sub(seen) < deployedWithin
-	case why == running && fact.Paused == look.Paused && !process.Beats && fact.Serves(process, now):
+	case why == running && fact.Paused == look.Paused && !process.Beats && c.Intake == nil && fact.Serves(process, now):
 		facts[c.Name] = fact
 		return nil
 	}
@@ -215,6 +221,9 @@ func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, 
 	}
 	if why == starting && fact.At.IsZero() { // its group may be still to be placed
 		look.Unread = nil
+	}
+	if c.Intake != nil && why != stopped {
+		process.Finished = c.finishedShare(ctx, look)
 	}
 	gap := fact.Enter(look)
 	fact.SetReader(process, why != starting && why != stopped)

@@ -75,7 +75,7 @@ func (r *Deployment) rewind(ctx context.Context, log horizon.Log, c *Consumer) e
 		case err != nil:
 			return err
 		case place.Rewound:
-			c.Position = place.To
+			c.Position, c.Newest = place.To, place.Newest
 			return nil
 		case place.By == process:
 			if err = r.moveBack(ctx, log, c, place); err == nil {
@@ -150,12 +150,16 @@ func (r *Deployment) moveBack(ctx context.Context, log horizon.Log, c *Consumer,
 	default:
 		c.Logger.InfoContext(ctx, "consumer is rewound to where it stood at the backup", "consumer", c.Name)
 	}
+	var newest time.Time
+	if outside, is := log.(whole.Positioned); is {
+		newest, _ = outside.Newest(asking, c.Terms.Topic) // without it, the first minute is in doubt
+	}
 	_, _, err = backup.Record.Change(asking, r.Store.Contracts, func(noted *backup.Backup) error {
 		if !noted.Sure { // an operator who has deleted the group knows better
 			begins = c.Position
 		}
 		if noted.For.Equal(r.replay.until) {
-			noted.Places[c.Name] = backup.Place{Topic: c.Terms.Topic, To: begins, Rewound: true}
+			noted.Places[c.Name] = backup.Place{Topic: c.Terms.Topic, To: begins, Rewound: true, Newest: newest.UTC()}
 		}
 		return nil
 	})

@@ -3,11 +3,14 @@ package deployment
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/internal/sagas/handle"
 	"github.com/oncebox/oncebox/internal/standing"
 )
@@ -21,6 +24,10 @@ const (
 	blindAfter = time.Minute
 	// tellAfter is how long a timeout is held before operators are told, and how often they are.
 	tellAfter = 5 * time.Second
+	// onTheWay is how long a message that a queue no longer counts may take to reach this process.
+	onTheWay = 100 * time.Millisecond
+	// mostCatchUp bounds the time that a consumer gets for the backlog of its downtime, on a broker that does not tell.
+	mostCatchUp = time.Minute
 	// mostHeld bounds the instances that are counted for a consumer.
 	mostHeld = 10_000
 )
@@ -73,8 +80,8 @@ func (r *Deployment) lookForTimeouts(ctx context.Context) {
 // false if the broker does not tell. It may wait a second for a look.
 func (r *Deployment) HasFinished(ctx context.Context, c *Consumer, wait handle.Wait) (finished, known bool) {
 	p, last := &r.positions, c.sighting()
-	if !p.hasLog || last.unkept {
-		return false, c.Gate.IsCatchingUp()
+	if !p.hasLog && c.Intake == nil || last.unkept {
+		return false, c.Gate.IsCatchingUp() || time.Now().Before(c.caughtUp)
 	}
 	if finished, _ = last.fact.HasFinished(wait.Began, wait.Deadline); finished {
 		return true, true
@@ -95,6 +102,15 @@ func (r *Deployment) HasFinished(ctx context.Context, c *Consumer, wait handle.W
 		return false, time.Since(last.failing) < blindAfter
 	}
 	return false, !isFresh && last.fact.At.Before(wait.Deadline)
+}
+
+// finishedShare returns [standing.Reader].Finished.
+func (c *Consumer) finishedShare(ctx context.Context, look standing.Look) time.Time {
+	waiting := int64(math.MaxInt32)
+	if look.Waiting != nil && deadline.Sleep(ctx, onTheWay) {
+		waiting = *look.Waiting
+	}
+	return restore.Later(c.Intake.Finished(look.At, waiting), time.Unix(0, 0)).UTC()
 }
 
 // awaitLook returns the sighting once a look has begun after a time, or lookPatience is over.

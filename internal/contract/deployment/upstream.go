@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/sagas/handle"
 	"github.com/oncebox/oncebox/internal/standing"
 	"github.com/oncebox/oncebox/store"
@@ -78,7 +79,7 @@ func (r *Deployment) Upstream(ctx context.Context, c *Consumer, wait handle.Wait
 			finished = append(finished, one.sighting().fact.Finished)
 		}
 	}
-	if !r.positions.hasLog || r.Store.StateReader == nil {
+	if !r.positions.hasLog && c.Intake == nil || r.Store.StateReader == nil {
 		return wait, false
 	}
 	passed := true
@@ -122,15 +123,31 @@ func (r *Deployment) pass(ctx context.Context, s *station, wait handle.Wait, ask
 	return s.after(wait)
 }
 
-// publishedUpTo counts parked messages as published.
+// mostParked bounds the parked messages that a timeout looks at.
+const mostParked = 500
+
+// publishedUpTo counts a parked message as published, unless sagas wait for its topic.
 func (r *Deployment) publishedUpTo(ctx context.Context) (time.Time, error) {
 	asked, err := r.Store.Clock.Now(ctx)
 	if err != nil {
 		return asked, err
 	}
 	state, err := r.Store.StateReader.State(ctx)
+	upTo, left := asked.Add(-state.Oldest()), mostParked
+	if err == nil && state.Parked+state.Dead > 0 && r.Store.Operator != nil {
+		err = repair.ListParked{}.Each(ctx, r.Store, func(one store.ParkedMessage) bool {
+			isAwaited := !one.Released && slices.ContainsFunc(r.Consumers, func(c *Consumer) bool {
+				role := c.sagas(standing.Sagas{}, asked)
+				return c.Terms.Topic == one.Topic && (role.Answers || role.Events)
+			})
+			if left--; isAwaited && one.At.Before(upTo) {
+				upTo = one.At
+			}
+			return !isAwaited && left > 0
+		})
+	}
 	if err != nil && ctx.Err() == nil && !errors.Is(err, store.ErrUnavailable) { // a role may lack the right, and then the outbox is another's
 		err = nil
 	}
-	return asked.Add(-state.Oldest()), err
+	return upTo, err
 }

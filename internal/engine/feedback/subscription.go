@@ -39,8 +39,10 @@ type Subscription struct {
 	// Logger is set with it.
 	CanUseStore func(context.Context) bool
 	Logger      *slog.Logger
-	// Risk is nil, or is given what the subscriber finds that can lose a message; see horizon.Standing.
-	Risk *atomic.Pointer[string]
+	// Intake is nil unless the timeouts of sagas wait for the consumer.
+	Intake *Intake
+	// Queue is nil, unless a service reads a queue of RabbitMQ.
+	Queue *Queue
 }
 
 // ErrCutOff is the cause with which a subscription leaves its messages to other processes.
@@ -84,4 +86,13 @@ func WithSubscription(ctx context.Context, s Subscription) context.Context {
 func SubscriptionOf(ctx context.Context) Subscription {
 	s, _ := ctx.Value(subscriptionKey{}).(Subscription)
 	return s
+}
+
+// Queue is what a subscriber of RabbitMQ leaves for the service's looks at its queue.
+type Queue struct {
+	// Risk is what can lose a message; see horizon.Standing.
+	Risk atomic.Pointer[string]
+	// Reconnect ends the current session of an ordered queue. It is for one that the queue no longer counts: a node that has lost
+	// its cluster keeps its connections, and tells them nothing.
+	Reconnect atomic.Pointer[func()]
 }

@@ -56,6 +56,15 @@ func (v Verdict) Advice() string {
 	}[v]
 }
 
+// Done says what was done about differences of this verdict that are resolved, or is empty if [Verdict.Advice] still holds.
+func (v Verdict) Done() string {
+	return map[Verdict]string{
+		Lacking:     "never paid, and now released. Each runs, unless its saga has turned back",
+		Compensated: "turned back, as the run that a restore has lost was. Compare again",
+		Finished:    "reached the provider, and now runs again with its keys: the handler gets the first answer, and books it. Do not book it yourself",
+	}[v]
+}
+
 // MaxObjects bounds the ids that a difference names.
 const MaxObjects = 20
 

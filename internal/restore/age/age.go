@@ -21,6 +21,8 @@ type Times struct {
 	Stamp time.Time
 	// Replayable means that a replay keeps the Stamp, as NATS and Kafka do. Elsewhere the sender sends again, and the work looks new.
 	Replayable bool
+	// Since means that the broker has got the message since the restore began, whatever its clock says.
+	Since bool
 	// Deferred is when the message was put aside for a retry, and Failed when the original of a redriven one became a dead letter.
 	Deferred, Failed time.Time
 	// Origin is the first cause that its sender has named: in a header of the message, or in the context of the call.
@@ -113,6 +115,9 @@ func (c Cutoffs) Caused(t Times) time.Time {
 	case !t.Deferred.IsZero():
 		stamped, arrived = t.Deferred, t.Deferred
 	}
+	if t.Since {
+		arrived = restore.Later(arrived, c.Restore.Until)
+	}
 	arrived = earliest(arrived, t.Failed)
 	if shown := earliest(t.Origin, t.Key); !shown.IsZero() || t.Replayable && !t.Stamp.IsZero() {
 		return earliest(arrived, shown)
@@ -126,7 +131,7 @@ const young = 10 * time.Second
 // Inherited returns the origin of the sagas, calls and messages that the work starts, or zero. inHeaders means that its messages must name it,
 // as they do around a restore.
 func (c Cutoffs) Inherited(t Times) (origin time.Time, inHeaders bool) {
-	if at := c.Caused(t); !at.IsZero() && c.Restore.Concerns(at) {
+	if at := c.Caused(t); !at.IsZero() && (c.Restore.Concerns(at) || t.Since && at.Before(c.Restore.Until.Add(Skew))) {
 		return at, true
 	}
 	if t.Stamp.IsZero() || c.Now.Sub(t.Stamp) < young {

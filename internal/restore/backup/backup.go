@@ -42,6 +42,10 @@ type Place struct {
 	// To is before all that the consumer had not finished. Once it is Rewound, it is where its group begins if the broker lacks that.
 	To      horizon.Position `json:"to,omitzero"`
 	Rewound bool             `json:"rewound,omitempty"`
+	// Newest is the latest timestamp that the topic had when it was Rewound, or zero. A message with a later one has never run.
+	Newest time.Time `json:"newest,omitzero"`
+	// Log means that its broker can be rewound.
+	Log bool `json:"log,omitempty"`
 	// FromOutset means that it had not read yet, so that it goes back to where it was to begin.
 	FromOutset bool `json:"from_outset,omitempty"`
 	// By is the process that rewinds it, which has Until then.
@@ -104,6 +108,29 @@ func End(ctx context.Context, in store.Contracts) (left []string, err error) {
 	return left, err
 }
 
+// Unreplayed returns a loss for each consumer that has run since a restore, in a release that has not rewound it.
+func Unreplayed(ctx context.Context, st *roles.Store, facts standing.Facts) (map[string]standing.Loss, error) {
+	noted, _, err := Record.Read(ctx, st.Contracts)
+	losses := make(map[string]standing.Loss)
+	for name, place := range noted.unfinished() {
+		if fact := facts[name]; !noted.For.IsZero() && place.Log && fact.At.Before(noted.For) && fact.Alive.After(noted.For) {
+			losses[name] = standing.Loss{Since: noted.For, After: place.To.Time, Unreplayed: true}
+		}
+	}
+	return losses, note.UnlessUnprepared(err)
+}
+
+// Forget is for a consumer that an operator has rewound.
+func Forget(ctx context.Context, in store.Contracts, consumer string) error {
+	_, _, err := Record.Change(ctx, in, func(noted *Backup) error {
+		if place, has := noted.Places[consumer]; has {
+			noted.Places[consumer] = Place{Topic: place.Topic, Rewound: true}
+		}
+		return nil
+	})
+	return err
+}
+
 func read(ctx context.Context, st *roles.Store) (found Backup, err error) {
 	found.Places = make(map[string]Place)
 	overview, noOverview := st.Watched.Overview(ctx)
@@ -127,6 +154,7 @@ func read(ctx context.Context, st *roles.Store) (found Backup, err error) {
 	for name, fact := range facts {
 		reported, isReported := found.Places[name]
 		place := Place{Topic: fact.Topic, To: horizon.Position{Within: fact.Mark.Topic, Offsets: fact.Mark.Next}}
+		place.Log = fact.Mark.Topic != "" || fact.Unread == nil // a queue is asked only once it is read
 		switch found.see(fact.At); {
 		case fact.At.IsZero(), isReported && fact.IsOutdatedBy(reported.To.Time.Add(unsure)): // it has run on a router since
 			continue

@@ -1,6 +1,7 @@
 package whole
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"math"
@@ -20,6 +21,8 @@ import (
 type Positioned interface {
 	// HasReadSince reports whether a group has acked a message after a time. It is false if that is unknown.
 	HasReadSince(ctx context.Context, group, topic string, since time.Time) bool
+	// Newest returns a time that is no earlier than any timestamp in a topic. Errors include horizon.ErrNoLog.
+	Newest(ctx context.Context, topic string) (time.Time, error)
 }
 
 // homeOf is empty if it is unknown.
@@ -34,18 +37,21 @@ func homeOf(ctx context.Context, st *roles.Store) string {
 
 // home is a result of [roles.Housed].Home. Only Postgres has more than an ID, and release d158059e only the first three.
 type home struct {
-	id, version, cluster, timeline string
-	started                        time.Time
+	id, version, cluster, timeline, name string
+	started                              time.Time
 }
 
 func parseHome(text string) home {
-	fields := append(strings.Fields(text), "", "", "", "", "")
-	found := home{id: fields[0], version: fields[1], cluster: fields[2], timeline: fields[3]}
+	fields := append(strings.Fields(text), "", "", "", "", "", "")
+	found := home{id: fields[0], version: fields[1], cluster: fields[2], timeline: fields[3], name: fields[5]}
 	if seconds, err := strconv.ParseFloat(fields[4], 64); err == nil {
 		found.started = time.UnixMilli(int64(math.Round(seconds * 1000)))
 	}
 	return found
 }
+
+// replaced is the only sign of the store's own that counts as proof. A planned move goes to another server, or another name.
+const replaced = "it was replaced by a copy, as from a dump"
 
 // longOutage is more than a server takes to start again, and less than a snapshot is old when it runs.
 const longOutage = 10 * time.Minute
@@ -56,6 +62,8 @@ func (s State) signIn(ctx context.Context, st *roles.Store, now string) string {
 	switch {
 	case was.id == "" || is.id == "":
 		return ""
+	case was.id != is.id && was.name != "" && was.name == is.name && was.cluster == is.cluster:
+		return replaced
 	case was.id != is.id, was.cluster != "" && was.version == is.version && was.cluster != is.cluster:
 		return "it is a copy, as from a dump"
 	case was.cluster != is.cluster, is.started.Equal(was.started):
@@ -93,7 +101,7 @@ func (s State) Shows(ctx context.Context, st *roles.Store) bool {
 
 // vouch records that an operator knows what has happened to the store.
 func (s *State) vouch(ctx context.Context, st *roles.Store) {
-	s.Sign, s.Noticed = "", time.Time{}
+	s.Sign, s.Noticed, s.Proven = "", time.Time{}, false
 	s.setHome(homeOf(ctx, st))
 }
 
@@ -104,21 +112,20 @@ func (s *State) setHome(text string) {
 	s.Home, s.Server = strings.Join(fields[:known], " "), strings.Join(fields[known:], " ")
 }
 
-// Notice looks for signs that the store has gone back, stores the first, and returns it. It stays until [Declare] or [End].
+// Notice looks for signs that the store has gone back, stores the first, and returns the state. The sign stays until [Declare] or [End].
 //
-// ahead returns a sign, or nothing. It is to ignore what has happened before the time that it gets.
-func Notice(ctx context.Context, st *roles.Store, now time.Time, ahead func(since time.Time) string) (sign string, err error) {
+// ahead returns a sign that is proof, or nothing. It is to ignore what has happened before the time that it gets.
+func Notice(ctx context.Context, st *roles.Store, now time.Time, ahead func(since time.Time) string) (State, error) {
 	if st.Contracts == nil || !CanHold(st) {
-		return "", nil
+		return State{}, nil
 	}
 	home := homeOf(ctx, st)
 	state, _, err := record.Change(ctx, st.Contracts, func(s *State) error {
 		if s.Sign != "" {
 			return nil
 		}
-		if s.Sign = s.signIn(ctx, st, home); s.Sign == "" {
-			s.Sign = ahead(s.Until)
-		}
+		own, proof := s.signIn(ctx, st, home), ahead(s.Until)
+		s.Sign, s.Proven = cmp.Or(own, proof), own == replaced || proof != ""
 		if s.Sign != "" {
 			s.Noticed = now
 		} else if home != "" {
@@ -126,5 +133,5 @@ func Notice(ctx context.Context, st *roles.Store, now time.Time, ahead func(sinc
 		}
 		return nil
 	})
-	return state.Sign, note.UnlessUnprepared(err)
+	return state, note.UnlessUnprepared(err)
 }

@@ -23,7 +23,7 @@ const (
 	readTimeout = 5 * time.Second
 )
 
-// Watch follows the state of one store. A restore begins while no process runs, so it reads again only while one is open. The zero
+// Watch follows the state of one store. A restore begins while no process runs, so it reads again only while the state holds work. The zero
 // Watch is ready, and safe for concurrent use.
 type Watch struct {
 	known atomic.Pointer[State]
@@ -47,11 +47,11 @@ func (w *Watch) Read(ctx context.Context, st *roles.Store) (State, error) {
 	switch known := w.known.Load(); {
 	case known == nil:
 		w.mu.Lock()
-	case !known.Open || !w.mu.TryLock():
+	case !known.Holds() || !w.mu.TryLock():
 		return *known, nil
 	}
 	defer w.mu.Unlock()
-	if known := w.known.Load(); time.Since(w.readAt) >= lasts && (known == nil || known.Open) {
+	if known := w.known.Load(); time.Since(w.readAt) >= lasts && (known == nil || known.Holds()) {
 		w.refresh(ctx, st)
 	}
 	if known := w.known.Load(); known != nil {

@@ -32,9 +32,22 @@ type State struct {
 	// Sign says why the store seems to have gone back although no restore was begun, or is empty. Noticed is since when.
 	Sign    string    `json:"sign,omitempty"`
 	Noticed time.Time `json:"noticed,omitzero"`
+	// Proven means that no planned move gives that sign. Nothing leaves the store then, until an operator has answered.
+	Proven bool `json:"proven,omitempty"`
 
 	// Unreadable means that this role may not read the state, which is then zero.
 	Unreadable bool `json:"-"`
+}
+
+// Holds reports whether jobs, delayed messages and the clean-up must wait.
+func (s State) Holds() bool { return s.Open || s.Proven }
+
+// Outlook says what follows from a Sign.
+func (s State) Outlook() string {
+	if s.Proven {
+		return "payments, jobs, delayed messages and timeouts wait for an operator"
+	}
+	return "payments may be made again"
 }
 
 // Doubts reports whether work that began at a time may have been done before the restore. A zero time is an unknown one.
@@ -45,7 +58,7 @@ func (s State) Concerns(began time.Time) bool { return s.Open || s.Doubts(began)
 
 // NeedsOldClaims reports whether nothing may be swept: during the replay, and for an hour after a long one, until what it has held has run.
 func (s State) NeedsOldClaims(now time.Time) bool {
-	return s.Open || s.Ended.Sub(s.Until) > 2*24*time.Hour && now.Sub(s.Ended) < time.Hour
+	return s.Holds() || s.Ended.Sub(s.Until) > 2*24*time.Hour && now.Sub(s.Ended) < time.Hour
 }
 
 // Replays reports whether the restore was begun with the promise of a replay. Otherwise the store was only distrusted.

@@ -137,3 +137,13 @@ func Decision(one store.RecordState, verb store.Verb, who, why string) store.Res
 		Retention: one.Consumer.Retention, Who: who, Why: why,
 	}
 }
+
+// IsToBeUndone reports whether a record is of a command whose saga has turned back, so that its compensation needs its result.
+func IsToBeUndone(ctx context.Context, st *roles.Store, record store.RecordState) (bool, error) {
+	command, paired, err := commandOf(ctx, st.Repairs, record.ClaimID)
+	if command == nil || !paired {
+		return false, err
+	}
+	deadline, none := time.Parse(time.RFC3339, command.Metadata[address.Deadline])
+	return none == nil && record.Now.After(deadline), nil
+}

@@ -51,6 +51,8 @@ type Links struct {
 	// Deliver gives an event to its instance, in the transaction of ctx. It returns an [EarlyError] if the instance has not
 	// reached its step.
 	Deliver func(ctx context.Context, from Source, event reflect.Value) error
+	// Lateness returns the error that Deliver would return for an event that is too late, and otherwise nil. It only reads.
+	Lateness func(ctx context.Context, from Source, event reflect.Value) error
 	// OrderingKey returns that of an event, which names its instance and its step, or "".
 	OrderingKey func(from Source, event reflect.Value) string
 	// Deadlines are those of the typed commands, in the newest version of each saga.
@@ -58,6 +60,10 @@ type Links struct {
 	// Holds is set by the service. It reports whether what a step waits for may have come in time, and is not handled yet. known is
 	// false if it can't tell.
 	Holds func(ctx context.Context, wait Wait) (held, known bool)
+	// Claim is set by the service. It takes a key for the consumer of the event that is being delivered, and reports whether it was free.
+	Claim func(ctx context.Context, key dedup.Key) (first bool, err error)
+	// Replays is set by the service. It reports whether its broker keeps all answers, outside the store.
+	Replays func(ctx context.Context) bool
 }
 
 // Deadline describes a step that turns back unless its command is answered in time.

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/sagas/address"
@@ -112,7 +113,23 @@ func Reason(reason string, metadata map[string]string, by Receiver) string {
 	if len(saga) > dedup.MaxScopeBytes {
 		saga = ""
 	}
+	if at, err := time.Parse(time.RFC3339, metadata[address.Deadline]); err == nil && to.Undo == 0 && metadata[address.Outcome] == "" {
+		first, rest, _ := strings.Cut(strings.TrimSpace(reason), "\n")
+		reason = strings.TrimSpace(first + "\n" + turnsBack + at.UTC().Format(time.RFC3339) + "\n" + rest)
+	}
 	return Step{Saga: saga, Name: to.Step, Instance: to.Instance, Undoing: to.Undo > 0, Receiver: by}.Into(reason)
+}
+
+const turnsBack = "without an answer, its saga turns back at "
+
+var deadlineLine = regexp.MustCompile(`^[^\n]*\n[^\n]*\n` + turnsBack + `(\S+)`)
+
+// DeadlineOf returns when the saga of a letter's command turns back, or zero.
+func DeadlineOf(reason string) (at time.Time) {
+	if found := deadlineLine.FindStringSubmatch(reason); found != nil {
+		at, _ = time.Parse(time.RFC3339, found[1])
+	}
+	return at
 }
 
 var stepLine = regexp.MustCompile(`^[^\n]*\n(undoing of )?step ([\w.-]{1,64}) of (?:a saga|saga ("[^\n]*")), instance ([0-9a-f-]{36})(, in HandleCommand[a-z ]*)?(?:\n|$)`)

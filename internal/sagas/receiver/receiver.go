@@ -241,7 +241,7 @@ func (c *command) forestallOwn(ctx context.Context) (end ending.Ending, found en
 		switch known := c.msg.Metadata[address.Undoes] == address.KnownEffect; {
 		case err != nil:
 			return end, found, err
-		case forgotten && !known:
+		case forgotten && !known && !found.Released:
 			end.State = ending.TooOld
 		case known && !forgotten:
 			end.State = ending.Elsewhere

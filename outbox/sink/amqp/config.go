@@ -7,6 +7,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/oncebox/oncebox/internal/reach"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -54,7 +55,7 @@ func (c Config) withDefaults() Config {
 	}
 	c.Connection.Recovery = nil // it would hide why a channel was closed
 	if c.Connection.Dial == nil {
-		c.Connection.Dial = amqp.DefaultDial(c.PublishTimeout)
+		c.Connection.Dial = reach.DialWithin(c.PublishTimeout)
 	}
 	c.Connection.Dial = gathered(c.Connection.Dial)
 	return c

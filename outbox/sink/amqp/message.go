@@ -41,7 +41,7 @@ type addressed struct {
 // address converts and routes a message. It rejects one that AMQP can't carry.
 func (c Config) address(one store.Outgoing) (addressed, error) {
 	made := addressed{content: amqp.Publishing{
-		MessageId: one.ID, DeliveryMode: amqp.Persistent, Body: one.Payload, Headers: amqp.Table{headerUUID: one.ID},
+		MessageId: one.ID, DeliveryMode: amqp.Persistent, Timestamp: one.At, Body: one.Payload, Headers: amqp.Table{headerUUID: one.ID},
 	}}
 	made.exchange, made.routingKey = c.Route(one)
 	if one.Key != "" {

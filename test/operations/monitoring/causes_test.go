@@ -16,6 +16,7 @@ import (
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/internal/standing"
 	"github.com/oncebox/oncebox/internal/traffic"
@@ -84,6 +85,7 @@ func (s *services) causes() map[string]func() {
 		"OnceboxSagasParked":            shop.strand,
 		"OnceboxSagaRunnerMissing":      shop.forsake,
 		"OnceboxEffectAfterUndoing":     shop.answerLate,
+		"OnceboxSagaAwaitsLetter":       shop.failACommand,
 		"OnceboxDatabaseGoneBack":       shop.goBack,
 		"OnceboxMessagesLost":           shop.loseMessages,
 		"OnceboxRetentionNear":          shop.nearRetention,
@@ -187,6 +189,12 @@ func (s *service) answerLate() {
 	reason := letter.Step{Saga: "checkout", Name: "charge", Instance: dedup.ClaimID{1}}.Into(letter.ErrAfterUndoing.Error())
 	answering := store.Consumer{Name: "answering", Retention: time.Hour}
 	require.NoError(s.t, s.store.Quarantine(s.t.Context(), store.DeadLetter{Consumer: answering, Class: dedup.ClassPermanent, Reason: reason}))
+}
+
+func (s *service) failACommand() {
+	command := address.Address{Instance: dedup.ClaimID{2}, Began: "1", Step: "charge", Generation: 1}.Onto(map[string]string{address.Deadline: time.Now().Add(time.Hour).Format(time.RFC3339)})
+	till := store.Consumer{Name: "till", Retention: time.Hour}
+	require.NoError(s.t, s.store.Quarantine(s.t.Context(), store.DeadLetter{Consumer: till, Class: dedup.ClassPermanent, Reason: letter.Reason("no tax rate", command, letter.Paired)}))
 }
 
 func (s *service) goBack() {

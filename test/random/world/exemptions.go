@@ -22,7 +22,7 @@ func exempt(name, page, sentence string) *exemption {
 // The judge lets these go, each for one message at one consumer.
 var (
 	// The receiver of an event may take it twice, if the relay's second copy comes after the broker has deleted the first.
-	copyOutlasts = exempt("copy-outlasts", "guarantees.md", "A relay's copy that comes later than that runs again, and the relay warns.")
+	copyOutlasts = exempt("copy-outlasts", "guarantees.md", "A relay's copy that comes later than that may run again, and the relay warns.")
 	// An event that was published after a backup may be published again after the restore.
 	restoreRepeats = exempt("restore-repeats", "guarantees.md", "a handler that runs again after a restore publishes its messages again, with the same IDs.")
 	// A message has lost its turn at the consumer whose dead letter it was.
@@ -52,7 +52,7 @@ var (
 	// Or the operator, if its own payment has met a fault.
 	unknownWaits = exempt("unknown-waits", "guarantees.md", "Otherwise it may need an operator.")
 	// It may also turn back if its own answer or payment is lost, or has expired.
-	goneHoldsNothing = exempt("gone-holds-nothing", "guarantees.md", "One that has become a dead letter, or whose loss an operator has acknowledged, holds no timeout.")
+	goneHoldsNothing = exempt("gone-holds-nothing", "guarantees.md", "One that has expired, or whose loss an operator has acknowledged, holds no timeout.")
 	// Or if its command has waited past its receiver's retention.
 	oldCommand = exempt("old-command", "sagas.md", "A command of that age does not run.")
 )

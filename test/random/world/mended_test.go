@@ -2,6 +2,13 @@ package world
 
 // mendedStories have each shown a fault once. A test plays them in memory and on real servers.
 var mendedStories = []string{
+	"open mall; checkout c1 failing; sleep 40m; restore shop",
+	"kill shop publishing; send o1 stumbling; sleep 960h",
+	"open mall reconciler; checkout c1 declined split; sleep 120h; restore shop",
+	"open mall paying payments-apart; checkout c1; restore shop answers-last; restore payments; sleep 240h; attend all; send o2 flaky",
+	"open mall paying payments-apart gocardless pivot fed; buy b1 split eager; kill payments; rekey billing; back all; checkout c1; add mailer; price v1; sleep 40m",
+	"open mall paying reminders; restore shop; sleep 960h; cancel c1; wait 20m; retire billing; attend all; send o5",
+	"pause billing; rebuild billing; checkout c1; replace billing; restore shop",
 	"deploy depot no-defer; rebuild billing; add mailer; restore payments answers-last; checkout c1; send o6 unreadable split",
 	"open mall depot-apart fed; pause stock; checkout c1; wait 20m; wait 20m; resume all",
 	"open mall paying reconciler; send o6 declined split; restore payments",

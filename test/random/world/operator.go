@@ -386,7 +386,8 @@ func (o operator) decideSaga(one store.Saga) {
 	for _, record := range unknown {
 		o.decideRecord(record.ClaimID)
 	}
-	if len(unknown) > 0 || !o.isAllUp() || o.ledger.hasPause() || !o.ledger.isFixed(of.Name) || o.hasOpenCommand(of) {
+	hasPause := slices.ContainsFunc(o.readers(o.program), func(r reader) bool { return o.ledger.isPaused(r.name) }) // a replaced consumer stays paused
+	if len(unknown) > 0 || !o.isAllUp() || hasPause || !o.ledger.isFixed(of.Name) || o.hasOpenCommand(of) {
 		return
 	}
 	choices, err := saga.NewOperator(o.store.Sagas).Choices(context.Background(), one.ID)

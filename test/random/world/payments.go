@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/repair/compare"
 	"github.com/oncebox/oncebox/internal/repair/payments"
+	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
@@ -81,6 +82,13 @@ func (o operator) movementOfCall(record store.RecordState) movement {
 		return movement{kind: "charge", id: unknown[i].Key.ID}
 	case i >= 0 && record.Consumer.Name == collector:
 		return movement{kind: "charge", id: unknown[i].Key.Scope}
+	case i >= 0 && record.Consumer.Name == "till": // its command is deferred
+		for _, command := range o.site.Stored(topicTill) {
+			if to, err := address.From(command.Metadata); err == nil && to.Key() == unknown[i].Key {
+				return movement{kind: command.Metadata["name"], id: idIn(command.Payload)}
+			}
+		}
+		return movement{}
 	case i < 0 || record.Consumer.Name != performer:
 		return movement{}
 	}

@@ -106,14 +106,16 @@ WHERE datname = current_database()`
 
 // A promotion writes its timeline into min_recovery_end_timeline, and the checkpoint follows later (CreateEndOfRecoveryRecord in xlog.c).
 const readServer = `
-SELECT format(' %s %s', greatest(timeline_id, min_recovery_end_timeline), extract(epoch FROM pg_postmaster_start_time())::numeric(20, 3))
-FROM pg_control_checkpoint(), pg_control_recovery()`
+SELECT format(' %s %s %s', greatest(timeline_id, min_recovery_end_timeline), extract(epoch FROM pg_postmaster_start_time())::numeric(20, 3),
+  encode(convert_to(current_database() || '.' || relnamespace::regnamespace::text, 'UTF8'), 'hex'))
+FROM pg_control_checkpoint(), pg_control_recovery(), pg_class
+WHERE oid = 'oncebox.consumer'::regclass`
 
-// Home identifies this copy of the tables. The server's timeline and the time of its start follow, if it shows them.
+// Home identifies this copy of the tables. The server's timeline, the time of its start and the name of database and schema follow, if it shows them.
 func Home(ctx context.Context, s *Store) (home string, err error) {
 	var server string
 	if err = s.db.Query(ctx, func(on db.Session) error { return on.Row(ctx, s.db.In(readHome), nil, &home) }); err == nil {
-		_ = s.db.Query(ctx, func(on db.Session) error { return on.Row(ctx, readServer, nil, &server) }) // a managed one may lack these functions
+		_ = s.db.Query(ctx, func(on db.Session) error { return on.Row(ctx, s.db.In(readServer), nil, &server) }) // a managed one may lack these functions
 	}
 	return home + server, db.Unanswered("identify the database", err)
 }
