@@ -81,6 +81,22 @@ func ExampleAddSaga() {
 	log.Println(s.Run(context.Background()))
 }
 
+func ExampleAwait() {
+	var statusAtProvider func(ctx context.Context, payment string) (string, error) // your function
+	s := oncebox.New(oncebox.Postgres(os.Getenv("ONCEBOX_POSTGRES_DSN")), oncebox.Config{Broker: sqlqueue.Broker{}})
+	keyOf := func(e Settled) dedup.Key { return dedup.Key{Scope: dedup.Global, ID: e.OrderID} }
+	step := saga.Step[Order]{Name: "paid", Timeout: 30 * time.Minute, Do: oncebox.Await(s, "clearing", "provider", keyOf, paid)}
+	step.Ask = func(ctx context.Context, o *Order) (happened bool, err error) {
+		status, err := statusAtProvider(ctx, o.Payment)
+		if status == "processing" {
+			return false, errors.New("the payment is still in progress")
+		}
+		return status == "succeeded", err
+	}
+	oncebox.AddSaga(s, saga.Definition[Order]{Name: "checkout", Steps: []saga.Step[Order]{step}})
+	log.Println(s.Run(context.Background()))
+}
+
 func ExampleHandleCommand() {
 	var depot, payments *oncebox.Service[pgx.Tx] // each on its own database
 	var (

@@ -68,11 +68,11 @@ func (w *worker) try(ctx context.Context, batch []store.Outgoing, probe bool, st
 		w.session.abandon(probe)
 		return nil, err
 	}
-	if len(batch) > 0 && ageOf(batch[0]) > lateAfter && (w.cursor.Ahead < 0 || w.hasDoubts()) {
-		w.session.warnOfLateCopies(ctx, ageOf(batch[0]), "if a relay was killed then, it may have published the first of them, unless the sink is Kafka's transactional one")
+	if len(batch) > 0 && !batch[0].At.IsZero() && time.Since(batch[0].At) > lateAfter && (w.cursor.Ahead < 0 || w.hasDoubts()) {
+		w.session.warnOfLateCopies(ctx, time.Since(batch[0].At), "if a relay was killed then, it may have published the first of them, unless the sink is Kafka's transactional one")
 		batch = slices.Clone(batch)
 		for i := range batch {
-			batch[i].Headers = withAge(batch[i])
+			batch[i].Headers = withAge(batch[i].Headers, batch[i].At)
 		}
 	}
 	if probe {

@@ -36,11 +36,11 @@ func (r *Relay) dated(ctx context.Context, messages []store.Outgoing) ([]store.O
 		if at := state.Ageless(one.At.Add(-time.Microsecond)); state.Doubts(at) && restore.DateOf(one.Headers).IsZero() {
 			messages[i].Headers = restore.Dated(maps.Clone(one.Headers), at)
 		}
-		if state.Doubts(one.At) {
-			messages[i].Headers = withAge(messages[i])
-		}
 		if origin := restore.DateOf(messages[i].Headers); state.Doubts(origin) {
 			r.warnOfLateCopies(ctx, time.Since(origin), "the database was restored")
+			if isAgeless := origin.Equal(state.Ageless(state.Until)); !isAgeless && !state.From.IsZero() { // a lost copy is no older than the backup
+				messages[i].Headers = withAge(messages[i].Headers, restore.Later(origin, state.From))
+			}
 		}
 	}
 	return messages, nil
@@ -55,21 +55,13 @@ func (r *Relay) holdsDelayed(ctx context.Context) (bool, error) {
 // lateAfter is less than receivers usually keep their claims.
 const lateAfter = 24 * time.Hour
 
-// ageOf goes by the clock of the process for a parked message, which has no Age.
-func ageOf(one store.Outgoing) time.Duration {
-	if one.Age > 0 || one.At.IsZero() {
-		return one.Age
+// withAge returns the headers of a message that may have been published since a time. If that is long ago they say so, since its broker stamps it anew.
+func withAge(own map[string]string, since time.Time) map[string]string {
+	if since.IsZero() || time.Since(since) <= lateAfter {
+		return own
 	}
-	return time.Since(one.At)
-}
-
-// withAge returns the headers of a message that may have been published before. If it is old, they say so, since its broker stamps it anew.
-func withAge(one store.Outgoing) map[string]string {
-	if ageOf(one) <= lateAfter {
-		return one.Headers
-	}
-	all := map[string]string{headers.Stored: one.At.UTC().Format(time.RFC3339Nano)}
-	maps.Copy(all, one.Headers)
+	all := map[string]string{headers.Stored: since.UTC().Format(time.RFC3339Nano)}
+	maps.Copy(all, own)
 	return all
 }
 

@@ -52,7 +52,7 @@ var errAnticipated = errors.New("the step has gone on without this event")
 func (r *Runner) anticipated(ctx context.Context, d *definition, current store.Saga, from handle.Source, event reflect.Value) (key dedup.Key, err error) {
 	steps := d.stepsFor(current.ID, from, event)
 	if !slices.ContainsFunc(steps, func(at int) bool { return d.steps[at].ask != nil }) || !d.brings(steps, from) || current.Unreadable != nil {
-		return key, nil
+		return key, nil //nolint:nilerr // take reports data that can't be read
 	}
 	log, err := r.store.SagaLog(ctx, current.ID, longestLog)
 	if err != nil {

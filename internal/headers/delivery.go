@@ -120,5 +120,5 @@ func BinaryIn(from map[string]string, name string) (stem, value string, is bool)
 // Origin is a time in RFC 3339 that is no later than the first cause of a message. Only the messages around a restore have it.
 const Origin = "oncebox_origin"
 
-// Stored is when a message was stored in the outbox, in RFC 3339. Only one that is over a day old, and may have been published before, has it.
+// Stored is the time in RFC 3339 since which a relay may have published a message before. Only a message for which that is over a day ago has it.
 const Stored = "oncebox_stored"

@@ -2,6 +2,7 @@ package world
 
 // mendedStories have each shown a fault once. A test plays them in memory and on real servers.
 var mendedStories = []string{
+	"open mall paying payments-apart forever; send o2 flaky; request r1; backup shop; wait 20m; restore shop; sleep 960h",
 	"open mall; checkout c1 failing; sleep 40m; restore shop",
 	"kill shop publishing; send o1 stumbling; sleep 960h",
 	"open mall reconciler; checkout c1 declined split; sleep 120h; restore shop",

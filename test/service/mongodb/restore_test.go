@@ -19,9 +19,9 @@ func TestRestore_IsNoticedAndHoldsAPaymentUntilTheExportLacksIt(t *testing.T) {
 	lost, st, command := connect(t, freshIn(t, "ONCEBOX_MONGODB_URL"), mongodb.Config{}), connect(t, url, mongodb.Config{}), operatorOf(t, url)
 	notice := func(of *mongodb.Store) string {
 		require.NoError(t, of.Prepare(t.Context()))
-		sign, err := whole.Notice(t.Context(), roles.Of(of), time.Now(), func(time.Time) string { return "" })
+		state, err := whole.Notice(t.Context(), roles.Of(of), time.Now(), func(time.Time) string { return "" })
 		require.NoError(t, err)
-		return sign
+		return state.Sign
 	}
 	require.Empty(t, notice(lost)+notice(lost))
 	require.NoError(t, st.Prepare(t.Context()))
