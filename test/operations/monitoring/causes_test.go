@@ -197,8 +197,12 @@ func (s *service) failACommand() {
 	require.NoError(s.t, s.store.Quarantine(s.t.Context(), store.DeadLetter{Consumer: till, Class: dedup.ClassPermanent, Reason: letter.Reason("no tax rate", command, letter.Paired)}))
 }
 
+// goBack gives a sign that is no proof, so that the job of a later cause still runs.
 func (s *service) goBack() {
-	_, err := whole.Notice(s.t.Context(), roles.Of(s.store), time.Now(), func(time.Time) string { return "its broker is ahead" })
+	_, _, err := note.Name[whole.State](note.Restore).Change(s.t.Context(), s.store, func(state *whole.State) error {
+		state.Sign, state.Noticed = "it is a copy, as from a dump", time.Now()
+		return nil
+	})
 	require.NoError(s.t, err)
 }
 

@@ -61,9 +61,8 @@ func (c copyWarnings) Handle(_ context.Context, record slog.Record) error {
 	return nil
 }
 
-// checkCopies expects each event once, and returns how often late copies may have repeated each line.
-func (a *audit) checkCopies() (late map[string]int) {
-	late = make(map[string]int)
+// checkCopies expects each event once.
+func (a *audit) checkCopies() {
 	for topic, services := range publishers {
 		last := make(map[string]site.Message)
 		for _, one := range a.events(topic) {
@@ -84,17 +83,10 @@ func (a *audit) checkCopies() (late map[string]int) {
 			isRepeat := a.used.lets(restoreRepeats, slices.ContainsFunc(services, isLost))
 			isCopy := before.ID == one.ID && (isRepeat || before.Metadata[runHeader] == one.Metadata[runHeader])
 			warned := a.warnedOfCopies.Load()
-			switch isLate := isCopy && a.keeps() > 0 && one.At.Sub(before.At) >= a.keeps(); {
-			case a.used.lets(copyOutlasts, isLate && warned != nil && warned.After(before.At)):
-				for _, effect := range map[string][]string{topicInvoices: {"paying", "charge", feeOf + "charge"}, topicReminders: {"reminding"}, topicNotes: {"noting"}}[topic] {
-					late[lineOf(effect, id)]++
-				}
-			default:
-				a.expect(isRepeat, doubled, "an event of "+topic+" is published twice", id)
-			}
+			isLate := isCopy && a.keeps() > 0 && one.At.Sub(before.At) >= a.keeps()
+			a.expect(a.used.lets(copyOutlasts, isLate && warned != nil && warned.After(before.At)) || isRepeat, doubled, "an event of "+topic+" is published twice", id)
 		}
 	}
-	return late
 }
 
 // checkRuns expects only the events of runs that have committed: invoices in the order of their commits, and reminders after their delay.

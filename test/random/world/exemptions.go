@@ -21,7 +21,7 @@ func exempt(name, page, sentence string) *exemption {
 
 // The judge lets these go, each for one message at one consumer.
 var (
-	// The receiver of an event may take it twice, if the relay's second copy comes after the broker has deleted the first.
+	// A topic may get an event twice, if the relay's second copy comes after the broker has deleted the first. No receiver may take it twice.
 	copyOutlasts = exempt("copy-outlasts", "guarantees.md", "A relay's copy that comes later than that may run again, and the relay warns.")
 	// An event that was published after a backup may be published again after the restore.
 	restoreRepeats = exempt("restore-repeats", "guarantees.md", "a handler that runs again after a restore publishes its messages again, with the same IDs.")

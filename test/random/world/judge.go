@@ -55,18 +55,18 @@ func (w *world) judge(isDeployed bool) []fault {
 		world: w, lines: make(map[string]int), moved: make(map[string]int), invoices: w.invoices(), used: w.excused,
 		noHandler: !isDeployed && !w.program.credits && mentions(w.story, "credit"), unretired: !isDeployed && w.program.replaced && !w.program.retired,
 	}
-	late := a.checkCopies()
+	a.checkCopies()
 	a.checkRuns()
 	for _, db := range w.databases {
 		for _, line := range w.books(db) {
 			a.lines[line]++
 			effect, _, _ := strings.Cut(line, " ")
-			a.expect(a.lines[line] != 2+late[line], doubled, "a line of "+effect+" is booked twice", line)
+			a.expect(a.lines[line] != 2, doubled, "a line of "+effect+" is booked twice", line)
 		}
 	}
 	for _, one := range w.bank.statement() {
 		a.moved[one.String()]++
-		a.expect(a.moved[one.String()] != 2+late[one.String()], doubled, "the bank makes a "+one.kind+" twice", one.id)
+		a.expect(a.moved[one.String()] != 2, doubled, "the bank makes a "+one.kind+" twice", one.id)
 	}
 	for _, one := range w.ledger.intents {
 		if one.Has("split") {
