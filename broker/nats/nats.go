@@ -121,7 +121,9 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 		return nil, err
 	}
 	stream, err := c.streamOf(ctx, to.Topic)
-	if err != nil {
+	if errors.Is(err, errNoStream) && c.config.Create { // a cluster may not list a stream that it has just made
+		return nil, reach.Down(err)
+	} else if err != nil {
 		return nil, err
 	}
 	config := c.config.Subscriber
