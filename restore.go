@@ -9,13 +9,22 @@ import (
 	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/internal/restore/backup"
 	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/text/mistake"
 )
 
 // noticeRestore says if the database seems to have gone back although no restore was begun. It must come before this process gives a sign
 // of life. The service starts in any case, since a database that was moved looks the same.
-func (r *run) noticeRestore(ctx context.Context) {
+func (r *run) noticeRestore(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
+	if err := r.contracts.NoteServer(ctx); err != nil {
+		return mistake.Within("database", err)
+	}
+	r.lookForSigns(ctx)
+	return nil
+}
+
+func (r *run) lookForSigns(ctx context.Context) {
 	now, err := r.db.store.Now(ctx)
 	var state whole.State
 	if err == nil {

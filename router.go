@@ -20,6 +20,7 @@ import (
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/payload"
+	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -124,6 +125,9 @@ func (s subscription) Subscribe(ctx context.Context, topic string) (<-chan *mess
 	told.AtGap = func(ctx context.Context) bool { return s.in.contracts.LookAtGap(ctx, s.of.contract) }
 	if !told.Observes && !s.in.onDemand && !s.of.contract.BehindLoop {
 		told.CanUseStore, told.Logger = engine.CoreOf(s.by).CanUseStore, s.of.contract.Logger
+		if _, rewinds := s.in.broker.(whole.Positioned); rewinds {
+			told.Rewinding, told.HasMoved = s.of.contract.Rewinding, func(ctx context.Context) bool { return s.in.contracts.HasMoved(ctx, s.in.contracts.Apart) }
+		}
 	}
 	ctx = feedback.WithSubscription(ctx, told)
 	if s.of.dispatcher != nil {

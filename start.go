@@ -30,7 +30,7 @@ func (r *run) start(ctx, reading context.Context, earlier error) error {
 		func() error { return r.prepare(ctx, earlier) },
 		func() error { r.warnOfBackend(ctx); return nil },
 		func() error { r.expectEvents(); return nil },
-		func() error { r.noticeRestore(ctx); return nil },
+		func() error { return r.noticeRestore(ctx) },
 		func() error { r.warnOfRenamedParts(ctx); return nil },
 		func() error { return r.placeConsumers(ctx) },
 		func() error { return r.signContracts(ctx) },

@@ -93,5 +93,5 @@ func (e *effort) passOn(ctx context.Context) context.Context {
 // awaitsReplay reports whether a retry is from the backup, and may depend on what is still to be replayed.
 func (e *effort) awaitsReplay(ctx context.Context) bool {
 	state, err := e.restores.Read(ctx, e.roles)
-	return err != nil || state.Open && state.Doubts(e.found.ChangedAt)
+	return err != nil || state.IsSuspect() || state.Open && state.Doubts(e.found.ChangedAt)
 }

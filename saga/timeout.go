@@ -25,7 +25,7 @@ func (e *effort) timeOut(ctx context.Context) {
 	}
 	if !held { // no broker knows what senders are still to send again
 		state, err := e.restores.Read(ctx, e.roles)
-		held = err != nil || state.Proven || state.Open && (!known || state.Doubts(restore.Origin(ctx)))
+		held = err != nil || state.IsSuspect() || state.Open && (!known || state.Doubts(restore.Origin(ctx)))
 	}
 	if held {
 		e.postpone(ctx, pauseAfter(wait.Deadline))

@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/restore/backup"
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/console"
 	"github.com/oncebox/oncebox/dedup"
@@ -142,6 +143,13 @@ func (b *bed) causesInConsumers() []cause {
 			till := store.Consumer{Name: "till", Retention: time.Hour}
 			require.NoError(b.t, b.Quarantine(b.t.Context(), store.DeadLetter{Consumer: till, Class: dedup.ClassPermanent, Reason: letter.Reason("no tax rate", command, letter.Paired)}))
 		}, nil},
+		{triage.FailedOver, func() {
+			b.failOver(backup.Place{Rewound: true, Unchecked: true})
+		}, nil},
+		{triage.FailoverLoss, func() {
+			_, err := backup.Lose(b.t.Context(), b.Store, b.failOver(backup.Place{Rewound: true}))
+			require.NoError(b.t, err)
+		}, func() { b.do(0, "restore", "end", "--why", "replayed") }},
 		{triage.GoneBack, func() {
 			_, err := whole.Notice(b.t.Context(), roles.Of(b.Store), time.Now(), func(time.Time) string { return "its broker is ahead" })
 			require.NoError(b.t, err)
@@ -373,4 +381,13 @@ func TestSaga_OneThatPausesIsRetriedNow(t *testing.T) {
 	require.Equal(t, store.SagaCompleted, done.Status)
 	out, _ := b.do(0, "trail")
 	require.Regexp(t, `retried.*it is open`, out)
+}
+
+// failOver stores what a service does when it notices a failover, and returns that time.
+func (b *bed) failOver(billing backup.Place) time.Time {
+	now := time.Now().UTC()
+	_, err := whole.Notice(b.t.Context(), roles.Of(b.Store), now, func(time.Time) string { return "" })
+	require.NoError(b.t, err)
+	require.NoError(b.t, backup.Save(b.t.Context(), b.Store, backup.Backup{Timeline: "2", For: now, Places: map[string]backup.Place{"billing": billing}}))
+	return now
 }

@@ -133,10 +133,10 @@ func (c *Core) readCutoff(ctx context.Context, d *delivery) (time.Time, error) {
 	return until, err
 }
 
-// MayHaveForgotten reports whether a claim that was taken at or after since may have been swept.
+// MayHaveForgotten reports whether a claim that was taken at or after since may have been swept, or a record lost.
 func (c *Core) MayHaveForgotten(ctx context.Context, since time.Time) (bool, error) {
-	if c.roles.Forgetting == nil {
-		return false, nil
+	if isLost := c.leased && c.restores.Known().Doubts(since); isLost || c.roles.Forgetting == nil {
+		return isLost, nil
 	}
 	until, err := within(c, c.roles.Forgetting.Forgotten)(ctx, c.identity)
 	if err != nil {

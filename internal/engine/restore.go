@@ -93,7 +93,7 @@ func (l *Leased) endIfGoneBack(ctx context.Context, e *leasedDelivery, _ *owned)
 // awaitsReplay reports whether a retry is from the backup, and may depend on what is still to be replayed. Later ones are part of the replay.
 func (c *Core) awaitsReplay(due store.Due) bool {
 	state, _ := c.restores.Held(context.Background(), c.roles) // in an outage the delivery fails too
-	return state.Open && state.Doubts(due.At)
+	return state.IsSuspect() || state.Open && state.Doubts(due.At)
 }
 
 // withOldestOrigin is withOrigin for a whole batch, whose handler may start a saga for any of its messages.

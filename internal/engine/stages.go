@@ -52,6 +52,13 @@ func allStages() []stage {
 			batch:  (*Transactional).deferAndGoOn,
 			leased: (*Leased).endIfOutOfTurn,
 		},
+		{ // The message was acked, and a failover has lost its claim.
+			when:   afterClaim,
+			holds:  (*Transactional).anyLost,
+			single: (*Transactional).declareLoss,
+			batch:  (*Transactional).redeliverSingly,
+			leased: (*Leased).declareLoss,
+		},
 		{ // The message may have killed a process, so its run must be marked. A lease is such a mark; see awaitsSuspectLock.
 			when:   afterClaim,
 			holds:  (*Transactional).anyUnmarked,

@@ -119,7 +119,9 @@ func (c *Client) Rewind(_ context.Context, group, name string, to horizon.Positi
 	err = c.request(name, func(t *topic) error {
 		offset := t.offsetAt(to.Time)
 		if marked, has := to.Offsets[0]; has {
-			offset = int(marked)
+			if offset = int(marked); to.Within != "" { // it is from a mark
+				offset--
+			}
 		}
 		offset = max(offset, t.deleted)
 		begins.Offsets = map[int32]int64{0: int64(offset)}
@@ -142,7 +144,7 @@ func (c *Client) Lost(_ context.Context, name string, _ time.Time) (sign string,
 	return sign, err
 }
 
-// Standing implements [horizon.Watched]. Its mark has in Acks how many messages the group has lost.
+// Standing implements [horizon.Watched]. Its mark counts from 1, as the sequences of messages do, and has in Acks how many messages the group has lost.
 func (c *Client) Standing(_ context.Context, group, name string, last horizon.Mark) (found horizon.Standing, err error) {
 	err = c.request(name, func(t *topic) error {
 		found.Backlog.Keeps = c.log.keeps
@@ -155,9 +157,9 @@ func (c *Client) Standing(_ context.Context, group, name string, last horizon.Ma
 			}
 			found.Mark.Acks, found.Gap.Count = g.lost, g.lost-last.Acks
 		} else if marked, has := last.Next[0]; has {
-			next, found.Gap.Count = max(next, marked), next-marked
+			next, found.Gap.Count = max(next, marked-1), next-marked+1
 		}
-		found.Mark.Topic, found.Mark.Next, found.Gap.Count = name, map[int32]int64{0: next}, max(found.Gap.Count, 0)
+		found.Mark.Topic, found.Mark.Next, found.Gap.Count = name, map[int32]int64{0: next + 1}, max(found.Gap.Count, 0)
 		return nil
 	})
 	return found, err

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/restore/backup"
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/standing"
@@ -41,6 +42,7 @@ type Facts struct {
 	Blocked   int64
 	BlockedAt time.Time
 
+	backup     backup.Backup
 	unreplayed map[string]standing.Loss
 	traffic    traffic.Record
 	lapse      Lapse

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/restore/age"
+	"github.com/oncebox/oncebox/internal/restore/backup"
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 )
@@ -16,12 +17,21 @@ func (f *Facts) FindRestore(ctx context.Context, st *roles.Store) (err error) {
 	if whole.CanHold(st) {
 		f.Restore, err = whole.Load(ctx, st)
 	}
+	if err == nil && f.Restore.Server != "" {
+		f.backup, _, err = backup.Record.Read(ctx, st.Contracts)
+	}
 	return err
 }
 
 func (f Facts) ofRestore() (needs []Need) {
 	if f.Restore.Sign != "" {
 		needs = append(needs, GoneBack.state("database", f.Restore.Noticed, f.Restore.Sign+"; "+f.Restore.Outlook()))
+	}
+	if f.backup.HasLost(f.Restore) {
+		needs = append(needs, FailoverLoss.state("database", f.backup.For))
+	}
+	if names := f.backup.Unchecked(f.Whole.Now); len(names) > 0 {
+		needs = append(needs, FailedOver.state("database", f.backup.For, quoted(names)))
 	}
 	if f.Restore.Open {
 		open := OpenRestore.state("database", f.Restore.Until, f.Outbox.Delayed)

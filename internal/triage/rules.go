@@ -17,6 +17,8 @@ const (
 	LostMessages    Kind = "messages_lost"
 	BacklogDrops    Kind = "backlog_retention"
 	GoneBack        Kind = "gone_back"
+	FailoverLoss    Kind = "failover_loss"
+	FailedOver      Kind = "failed_over"
 	OpenRestore     Kind = "restore_open"
 	PauseIgnored    Kind = "pause_ignored"
 	PauseWindow     Kind = "pause_window"
@@ -103,6 +105,12 @@ var Rules = []Rule{{
 }, {
 	Kind: GoneBack, says: "seems to have gone back, and no restore was begun: %s", Urgent: true,
 	Alert: goneBackAlert, Runbook: "restores",
+}, {
+	Kind: FailoverLoss, says: "a failover has lost writes, so a restore has begun by itself: acked messages are handled again, and their payments are held", Urgent: true,
+	Alert: goneBackAlert, Runbook: "restores",
+}, {
+	Kind: FailedOver, says: "has failed over, and %s can't check whether acked messages were lost",
+	Alert: generalAlert, Runbook: "restores",
 }, {
 	Kind: OpenRestore, says: "a restore is under way: timeouts, jobs, earlier retries and delayed messages (%d) wait until the replay has caught up, and you end it", Urgent: true,
 	Alert: generalAlert, Runbook: "restores",

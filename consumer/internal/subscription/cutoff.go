@@ -30,7 +30,7 @@ func (o *Output) unlessCutOff(first Run, open Open) Run {
 	}
 	return func(ctx, stopping, patience context.Context) {
 		for run := first; run == nil || o.runUntilCutOff(ctx, stopping, patience, run); {
-			for stopping.Err() == nil && !o.told.CanUseStore(stopping) {
+			for stopping.Err() == nil && (!o.told.CanUseStore(stopping) || o.told.HasMoved != nil && o.told.HasMoved(stopping)) {
 				deadline.Sleep(stopping, lookEvery)
 			}
 			if stopping.Err() != nil {

@@ -8,14 +8,18 @@ import (
 	"github.com/ThreeDotsLabs/watermill"
 
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 )
 
 // UnlessPaused returns an Open for a broker whose messages can't be kept through a long pause. Once a pause has lasted for hold, the
 // subscription stops as at a shutdown, except that running handlers get all their time. It opens again when the pause ends.
 func UnlessPaused(hold time.Duration, logger watermill.LoggerAdapter, open Open) Open {
-	log := NewLog(logger, nil)
+	return unlessClosed(func(o *Output) *feedback.Gate { return o.gate }, hold, NewLog(logger, nil), open)
+}
+
+func unlessClosed(gateOf func(*Output) *feedback.Gate, hold time.Duration, log *Log, open Open) Open {
 	return func(ctx context.Context, output *Output) (run Run, err error) {
-		gate := output.gate
+		gate := gateOf(output)
 		if !gate.IsClosed() {
 			if run, err = open(ctx, output); err != nil || gate == nil {
 				return run, err
@@ -23,7 +27,7 @@ func UnlessPaused(hold time.Duration, logger watermill.LoggerAdapter, open Open)
 		}
 		first := run
 		return func(ctx, stopping, patience context.Context) {
-			for run := first; run == nil || output.runUntilPaused(ctx, stopping, patience, hold, run); {
+			for run := first; run == nil || runUntilClosed(ctx, stopping, patience, gate, hold, run); {
 				if !gate.AwaitOpen(stopping) {
 					return
 				}
@@ -36,15 +40,15 @@ func UnlessPaused(hold time.Duration, logger watermill.LoggerAdapter, open Open)
 	}
 }
 
-// runUntilPaused reports false if the subscription has ended by itself.
-func (o *Output) runUntilPaused(ctx, stopping, patience context.Context, hold time.Duration, run Run) bool {
+// runUntilClosed reports false if the subscription has ended by itself.
+func runUntilClosed(ctx, stopping, patience context.Context, gate *feedback.Gate, hold time.Duration, run Run) bool {
 	reading, stop := context.WithCancel(stopping)
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer stop()
 	watching.Go(func() {
 		defer stop()
-		o.gate.AwaitClosed(reading, hold)
+		gate.AwaitClosed(reading, hold)
 	})
 	run(ctx, reading, patience)
 	return reading.Err() != nil

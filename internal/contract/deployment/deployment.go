@@ -40,6 +40,7 @@ type Deployment struct {
 	peers     peers
 	holds     holds
 	replay    replay
+	server    server
 	outbox    station
 	positions positions
 	follows   bool  // pauses and rebuilds
@@ -84,6 +85,9 @@ type Consumer struct {
 	// Gate and Lineage are for its subscriber and its engine. Gate is required.
 	Gate    *feedback.Gate
 	Lineage atomic.Pointer[rebuild.Lineage]
+	// Rewinding and Recheck are for those too, after a failover. Rewinding is required.
+	Rewinding *feedback.Gate
+	Recheck   atomic.Pointer[feedback.Recheck]
 	// Intake is set by Begin, if timeouts wait for the consumer, and its broker is a queue that counts its messages.
 	Intake *feedback.Intake
 

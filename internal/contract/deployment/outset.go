@@ -68,6 +68,12 @@ func (r *Deployment) Begin(ctx context.Context, connection any) error {
 	if err == nil {
 		err = r.rewindAll(ctx, connection)
 	}
+	if err == nil && connection != nil && r.server.home.Load() != nil {
+		var all contracts
+		if all, _, err = r.readAt(ctx, r.Store, false); err == nil {
+			err = r.checkFailover(ctx, all, connection)
+		}
+	}
 	if err == nil {
 		r.beginLooking(ctx, connection)
 	}

@@ -219,6 +219,9 @@ func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, 
 		}
 		return err
 	}
+	if why != starting && r.HasMoved(ctx, st) {
+		return errMoved
+	}
 	if why == starting && fact.At.IsZero() { // its group may be still to be placed
 		look.Unread = nil
 	}

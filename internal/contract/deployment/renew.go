@@ -43,6 +43,9 @@ func (r *Deployment) RenewOnce(ctx context.Context) {
 func (r *Deployment) SignOff(ctx context.Context) {
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), noticeWithin)
 	defer cancel()
+	if r.server.home.Load() != nil && len(r.Consumers) > 0 { // after its end, a new timeline would pass for a restore
+		_, _ = r.followServer(last, r.Apart, func(context.Context) {})
+	}
 	looked := r.look(last, r.Apart, stopped, reading{}, r.Consumers...)
 	r.amend(context.WithoutCancel(ctx), noticeWithin, func(ctx context.Context, all contracts, now time.Time) error {
 		err := r.changeOwn(ctx, all, func(c *contract.Contract, w *Consumer) { c.Stop(w.Terms, now) })

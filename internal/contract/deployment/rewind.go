@@ -31,7 +31,9 @@ const (
 type replay struct {
 	from, until time.Time // zero for none
 	// isOpen also holds for a restore that an earlier release has begun.
-	isOpen bool
+	// isCheck means that a failover was noticed at until instead.
+	isOpen, isCheck bool
+	isSure          bool // as in backup.Backup
 }
 
 func replayIn(all contracts) (found replay, err error) {
@@ -40,8 +42,8 @@ func replayIn(all contracts) (found replay, err error) {
 		return found, err
 	}
 	noted, _, err := backup.Record.Find(all.records)
-	if found.isOpen = state.Open; noted.For.Equal(state.Until) {
-		found.from, found.until = state.From, state.Until
+	if found.isOpen = state.Open; noted.For.Equal(state.Until) && noted.Timeline == "" {
+		found.from, found.until, found.isSure = state.From, state.Until, noted.Sure
 	}
 	return found, err
 }
@@ -60,41 +62,41 @@ func (r *Deployment) rewindAll(ctx context.Context, connection any) error {
 		if one.SharesGroup {
 			one.Logger.WarnContext(ctx, "consumer is not rewound for the restore, since other databases have its group", "consumer", one.Name,
 				"next", "stop their services, and rewind the group yourself")
-		} else if err := r.rewind(ctx, log, one); err != nil {
+		} else if place, err := r.rewind(ctx, log, one, r.replay); err != nil {
 			wrong = append(wrong, mistake.Within(mistake.Consumer(one.Name), fmt.Errorf("rewind it for the restore: %w", err)))
+		} else {
+			one.Position, one.Newest = place.To, place.Newest
 		}
 	}
 	return errors.Join(wrong...)
 }
 
-func (r *Deployment) rewind(ctx context.Context, log horizon.Log, c *Consumer) error {
+// rewind returns the place of a consumer once a process has rewound it.
+func (r *Deployment) rewind(ctx context.Context, log horizon.Log, c *Consumer, to replay) (backup.Place, error) {
 	process := rand.Text()[:8]
 	for began := time.Now(); ; {
-		place, err := r.takePlace(ctx, c, process)
+		place, err := r.takePlace(ctx, c, to, process)
 		switch {
-		case err != nil:
-			return err
-		case place.Rewound:
-			c.Position, c.Newest = place.To, place.Newest
-			return nil
+		case err != nil, place.Rewound:
+			return place, err
 		case place.By == process:
-			if err = r.moveBack(ctx, log, c, place); err == nil {
+			if err = r.moveBack(ctx, log, c, to, place); err == nil {
 				continue
 			}
 			if !errors.Is(err, horizon.ErrInUse) {
-				return err
+				return place, err
 			} else if time.Since(began) > membersGoWithin {
-				return fmt.Errorf("%w: stop the processes that have run before the restore was begun", err)
+				return place, fmt.Errorf("%w: stop the processes that have run before the restore was begun", err)
 			}
 		}
 		if !deadline.Sleep(ctx, rewindEvery) {
-			return ctx.Err()
+			return place, ctx.Err()
 		}
 	}
 }
 
 // takePlace returns that of a consumer. Unless it is rewound or another process is at it, this one gets it.
-func (r *Deployment) takePlace(ctx context.Context, c *Consumer, process string) (place backup.Place, err error) {
+func (r *Deployment) takePlace(ctx context.Context, c *Consumer, to replay, process string) (place backup.Place, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	now, err := r.Store.Clock.Now(ctx)
@@ -103,12 +105,12 @@ func (r *Deployment) takePlace(ctx context.Context, c *Consumer, process string)
 	}
 	_, _, err = backup.Record.Change(ctx, r.Store.Contracts, func(noted *backup.Backup) error {
 		var isKnown bool
-		if place, isKnown = noted.Places[c.Name]; !noted.For.Equal(r.replay.until) || !isKnown && !r.replay.isOpen { // the restore has ended
+		if place, isKnown = noted.Places[c.Name]; !noted.For.Equal(to.until) || !isKnown && !to.isOpen { // the restore has ended
 			place = backup.Place{Rewound: true, To: c.Position}
 			return nil
 		}
 		if !isKnown || place.FromOutset || c.passesOutset(place) || place.Topic != "" && place.Topic != c.Terms.Topic {
-			place = backup.Place{Topic: c.Terms.Topic, To: c.startPoint(), By: place.By, Until: place.Until}
+			place = backup.Place{Topic: c.Terms.Topic, To: c.startPoint(), By: place.By, Until: place.Until, Acked: place.Acked}
 		}
 		if !place.Rewound && (place.By == process || now.After(place.Until)) {
 			place.By, place.Until = process, now.Add(rewindLease).UTC()
@@ -138,15 +140,22 @@ func (c *Consumer) startPoint() horizon.Position {
 }
 
 // moveBack rewinds a group, and stores that.
-func (r *Deployment) moveBack(ctx context.Context, log horizon.Log, c *Consumer, place backup.Place) error {
+func (r *Deployment) moveBack(ctx context.Context, log horizon.Log, c *Consumer, to replay, place backup.Place) error {
 	asking, cancel := context.WithTimeout(ctx, rewindLease*2/3)
 	defer cancel()
+	if to.isCheck {
+		if err := r.noteAcked(asking, log, c, to.until); err != nil {
+			return err
+		}
+	}
 	begins, err := log.Rewind(asking, c.Terms.Group, c.Terms.Topic, place.To)
 	switch {
-	case errors.Is(err, horizon.ErrNoLog):
+	case errors.Is(err, horizon.ErrNoLog) && !to.isCheck:
 		c.Logger.WarnContext(ctx, "consumer can't be rewound for the restore", "consumer", c.Name, "why", err.Error(), "next", "have its senders send again")
 	case err != nil:
 		return err
+	case to.isCheck:
+		c.Logger.InfoContext(ctx, "the database has failed over, so the consumer reads its last messages again", "consumer", c.Name)
 	default:
 		c.Logger.InfoContext(ctx, "consumer is rewound to where it stood at the backup", "consumer", c.Name)
 	}
@@ -154,12 +163,24 @@ func (r *Deployment) moveBack(ctx context.Context, log horizon.Log, c *Consumer,
 	if outside, is := log.(whole.Positioned); is {
 		newest, _ = outside.Newest(asking, c.Terms.Topic) // without it, the first minute is in doubt
 	}
-	_, _, err = backup.Record.Change(asking, r.Store.Contracts, func(noted *backup.Backup) error {
-		if !noted.Sure { // an operator who has deleted the group knows better
-			begins = c.Position
-		}
-		if noted.For.Equal(r.replay.until) {
-			noted.Places[c.Name] = backup.Place{Topic: c.Terms.Topic, To: begins, Rewound: true, Newest: newest.UTC()}
+	if !to.isSure { // an operator who has deleted the group knows better
+		begins = c.Position
+	}
+	return r.changePlace(asking, c, to.until, func(place *backup.Place) {
+		*place = backup.Place{Topic: c.Terms.Topic, To: begins, Rewound: true, Newest: newest.UTC(), Acked: place.Acked}
+	})
+}
+
+// changePlace edits that of a consumer, if the places are still those for a time.
+func (r *Deployment) changePlace(ctx context.Context, c *Consumer, until time.Time, edit func(*backup.Place)) error {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	_, _, err := backup.Record.Change(ctx, r.Store.Contracts, func(noted *backup.Backup) error {
+		if place := noted.Places[c.Name]; noted.For.Equal(until) {
+			if edit(&place); noted.Places == nil {
+				noted.Places = make(map[string]backup.Place)
+			}
+			noted.Places[c.Name] = place
 		}
 		return nil
 	})

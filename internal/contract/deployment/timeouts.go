@@ -80,6 +80,9 @@ func (r *Deployment) lookForTimeouts(ctx context.Context) {
 // false if the broker does not tell. It may wait a second for a look.
 func (r *Deployment) HasFinished(ctx context.Context, c *Consumer, wait handle.Wait) (finished, known bool) {
 	p, last := &r.positions, c.sighting()
+	if c.Rewinding.IsClosed() {
+		return false, true
+	}
 	if !p.hasLog && c.Intake == nil || last.unkept {
 		return false, c.Gate.IsCatchingUp() || time.Now().Before(c.caughtUp)
 	}

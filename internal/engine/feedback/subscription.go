@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync/atomic"
+	"time"
 
 	"github.com/oncebox/oncebox/internal/horizon"
 )
@@ -30,6 +31,10 @@ type Subscription struct {
 	Strict bool
 	// Gate is nil outside a service.
 	Gate *Gate
+	// Rewinding is closed while the subscription must leave its group, after a failover. HasMoved asks the store whether that is still to come.
+	// Both are nil unless a service can rewind the group.
+	Rewinding *Gate
+	HasMoved  func(context.Context) bool
 	// Position is where the group begins if the broker does not know it.
 	Position horizon.Position
 	// AtGap is called before the group passes messages that the broker has deleted, since nothing shows them afterwards. It reports whether
@@ -95,4 +100,15 @@ type Queue struct {
 	// Reconnect ends the current session of an ordered queue. It is for one that the queue no longer counts: a node that has lost
 	// its cluster keeps its connections, and tells them nothing.
 	Reconnect atomic.Pointer[func()]
+}
+
+// Recheck describes the messages that a consumer reads again after a failover.
+type Recheck struct {
+	// Acked has, for each partition, the first position that was not acked. Noticed is when the failover was.
+	Acked   map[int32]int64
+	Noticed time.Time
+	// Lose begins a restore, of which all processes know after Spread. Declared means that the consumer has done that.
+	Lose     func(context.Context) error
+	Spread   time.Duration
+	Declared atomic.Bool
 }

@@ -33,6 +33,9 @@ type Backup struct {
 	// For is the Until of the restore for which the places are to be used. It is zero while that is only suspected.
 	For    time.Time        `json:"for,omitzero"`
 	Places map[string]Place `json:"places,omitempty"`
+	// Timeline is set if the places are for a failover, which was noticed at For. Alive then stands for At until a loss is proven.
+	Timeline string    `json:"timeline,omitempty"`
+	Alive    time.Time `json:"alive,omitzero"`
 }
 
 // Place is where a consumer stood.
@@ -44,6 +47,9 @@ type Place struct {
 	Rewound bool             `json:"rewound,omitempty"`
 	// Newest is the latest timestamp that the topic had when it was Rewound, or zero. A message with a later one has never run.
 	Newest time.Time `json:"newest,omitzero"`
+	// Acked has the offsets that its group had reached at a failover. Unchecked means that it could not go back then.
+	Acked     map[int32]int64 `json:"acked,omitempty"`
+	Unchecked bool            `json:"unchecked,omitempty"`
 	// Log means that its broker can be rewound.
 	Log bool `json:"log,omitempty"`
 	// FromOutset means that it had not read yet, so that it goes back to where it was to begin.
@@ -77,6 +83,8 @@ func Look(ctx context.Context, st *roles.Store) (Backup, error) {
 		return noted, err
 	case state.Open && noted.For.Equal(state.Until):
 		found.continues(noted)
+	case !found.Sure && len(noted.Unchecked(found.At)) > 0:
+		found.Before(noted.Alive)
 	}
 	return found, err
 }
@@ -113,7 +121,7 @@ func Unreplayed(ctx context.Context, st *roles.Store, facts standing.Facts) (map
 	noted, _, err := Record.Read(ctx, st.Contracts)
 	losses := make(map[string]standing.Loss)
 	for name, place := range noted.unfinished() {
-		if fact := facts[name]; !noted.For.IsZero() && place.Log && fact.At.Before(noted.For) && fact.Alive.After(noted.For) {
+		if fact := facts[name]; !noted.For.IsZero() && noted.Timeline == "" && place.Log && fact.At.Before(noted.For) && fact.Alive.After(noted.For) {
 			losses[name] = standing.Loss{Since: noted.For, After: place.To.Time, Unreplayed: true}
 		}
 	}

@@ -25,8 +25,8 @@ type Positioned interface {
 	Newest(ctx context.Context, topic string) (time.Time, error)
 }
 
-// homeOf is empty if it is unknown.
-func homeOf(ctx context.Context, st *roles.Store) string {
+// HomeOf returns the result of [roles.Housed].Home, or "" if that is unknown.
+func HomeOf(ctx context.Context, st *roles.Store) string {
 	if st.Housed != nil {
 		if home, err := st.Housed.Home(ctx); err == nil {
 			return home
@@ -96,13 +96,13 @@ func lastLife(ctx context.Context, st *roles.Store) (last time.Time, stopped boo
 
 // Shows reports whether the store has given a sign of a restore, or would give one at the start of a service.
 func (s State) Shows(ctx context.Context, st *roles.Store) bool {
-	return s.Sign != "" || s.signIn(ctx, st, homeOf(ctx, st)) != ""
+	return s.Sign != "" || s.signIn(ctx, st, HomeOf(ctx, st)) != ""
 }
 
 // vouch records that an operator knows what has happened to the store.
 func (s *State) vouch(ctx context.Context, st *roles.Store) {
 	s.Sign, s.Noticed, s.Proven = "", time.Time{}, false
-	s.setHome(homeOf(ctx, st))
+	s.setHome(HomeOf(ctx, st))
 }
 
 // setHome keeps Home as release d158059e reads it.
@@ -119,7 +119,7 @@ func Notice(ctx context.Context, st *roles.Store, now time.Time, ahead func(sinc
 	if st.Contracts == nil || !CanHold(st) {
 		return State{}, nil
 	}
-	home := homeOf(ctx, st)
+	home := HomeOf(ctx, st)
 	state, _, err := record.Change(ctx, st.Contracts, func(s *State) error {
 		if s.Sign != "" {
 			return nil
@@ -134,4 +134,32 @@ func Notice(ctx context.Context, st *roles.Store, now time.Time, ahead func(sinc
 		return nil
 	})
 	return state, note.UnlessUnprepared(err)
+}
+
+// HasTimeline reports whether a home would show a failover.
+func HasTimeline(home string) bool { return parseHome(home).timeline != "" }
+
+// NewTimeline returns that of a store which has failed over since anybody has vouched for it, or "". If no process has run meanwhile,
+// that may be the sign of a restore instead. Then, and during a restore, it is left to the operator.
+func (s State) NewTimeline(ctx context.Context, st *roles.Store, running bool) string {
+	now := HomeOf(ctx, st)
+	was, is := parseHome(s.Home+" "+s.Server), parseHome(now)
+	if s.Open || s.Sign != "" || !was.isIn(is) || was.timeline == "" || was.timeline == is.timeline || !running && s.signIn(ctx, st, now) != "" {
+		return ""
+	}
+	return is.timeline
+}
+
+// isIn reports whether both are the same tables, on the same server or its replica.
+func (h home) isIn(other home) bool { return h.id == other.id && h.cluster == other.cluster }
+
+// Follow is for a process that has seen its server restart or fail over, which is then no sign. It reports false if the store is another.
+func Follow(ctx context.Context, st *roles.Store, now string) (isSame bool, err error) {
+	_, _, err = record.Change(ctx, st.Contracts, func(s *State) error {
+		if isSame = parseHome(s.Home).isIn(parseHome(now)); isSame && s.Sign == "" {
+			s.setHome(now)
+		}
+		return nil
+	})
+	return isSame, note.UnlessUnprepared(err)
 }

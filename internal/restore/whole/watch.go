@@ -1,6 +1,7 @@
 package whole
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -17,26 +18,42 @@ const Pause = 5 * time.Second
 const LongestEarlyPause = 2 * time.Second
 
 const (
-	// lasts is how long an open state is used, and an error.
-	lasts = time.Second
+	// lasts is how long a state is used that holds work, and an error. calmLasts is for any other state.
+	lasts, calmLasts = time.Second, time.Minute
 	// readTimeout ends the wait for a store that hangs.
 	readTimeout = 5 * time.Second
 )
 
-// Watch follows the state of one store. A restore begins while no process runs, so it reads again only while the state holds work. The zero
-// Watch is ready, and safe for concurrent use.
+// Watch follows the state of one store. An operator begins a restore while no process runs, and a service that begins one calls [Outdate].
+// So it seldom reads again, unless the state holds work. The zero Watch is ready, and safe for concurrent use.
 type Watch struct {
-	known atomic.Pointer[State]
+	known atomic.Pointer[reading]
 
 	mu     sync.Mutex
 	readAt time.Time
 	err    error
 }
 
+type reading struct {
+	State
+	at    time.Time
+	epoch int64
+}
+
+// epoch is shared by all watches, since the released constructors of their owners have no room for a common one.
+var epoch atomic.Int64
+
+// Outdate makes each [Watch] of the process read again.
+func Outdate() { epoch.Add(1) }
+
+func (r *reading) isStale() bool {
+	return r == nil || r.Holds() || r.epoch != epoch.Load() || time.Since(r.at) >= calmLasts
+}
+
 // Known returns the last state that was read, without I/O. It is zero before the first.
 func (w *Watch) Known() State {
 	if known := w.known.Load(); known != nil {
-		return *known
+		return known.State
 	}
 	return State{}
 }
@@ -47,26 +64,34 @@ func (w *Watch) Read(ctx context.Context, st *roles.Store) (State, error) {
 	switch known := w.known.Load(); {
 	case known == nil:
 		w.mu.Lock()
-	case !known.Holds() || !w.mu.TryLock():
-		return *known, nil
+	case !known.isStale() || !w.mu.TryLock():
+		return known.State, nil
 	}
 	defer w.mu.Unlock()
-	if known := w.known.Load(); time.Since(w.readAt) >= lasts && (known == nil || known.Holds()) {
+	if time.Since(w.readAt) >= lasts && w.known.Load().isStale() {
 		w.refresh(ctx, st)
 	}
 	if known := w.known.Load(); known != nil {
-		return *known, nil
+		return known.State, nil
 	}
 	return State{}, errors.Join(ctx.Err(), w.err)
 }
 
+// Renew reads the state now.
+func (w *Watch) Renew(ctx context.Context, st *roles.Store) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.refresh(ctx, st)
+	return cmp.Or(ctx.Err(), w.err)
+}
+
 func (w *Watch) refresh(ctx context.Context, st *roles.Store) {
-	reading, cancel := context.WithTimeout(context.Background(), readTimeout)
+	asking, cancel := context.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, cancel)()
-	state, err := Load(reading, st)
-	if err == nil {
-		w.known.Store(&state)
+	found, err := reading{at: time.Now(), epoch: epoch.Load()}, error(nil)
+	if found.State, err = Load(asking, st); err == nil {
+		w.known.Store(&found)
 	}
 	if err == nil || ctx.Err() == nil { // another caller is not to get this one's cancellation
 		w.readAt, w.err = time.Now(), err

@@ -34,13 +34,18 @@ type State struct {
 	Noticed time.Time `json:"noticed,omitzero"`
 	// Proven means that no planned move gives that sign. Nothing leaves the store then, until an operator has answered.
 	Proven bool `json:"proven,omitempty"`
+	// Checking is until when consumers may still prove that a failover has lost writes, by the clock of a process.
+	Checking time.Time `json:"checking,omitzero"`
 
 	// Unreadable means that this role may not read the state, which is then zero.
 	Unreadable bool `json:"-"`
 }
 
 // Holds reports whether jobs, delayed messages and the clean-up must wait.
-func (s State) Holds() bool { return s.Open || s.Proven }
+func (s State) Holds() bool { return s.Open || s.IsSuspect() }
+
+// IsSuspect reports whether timeouts and retries must wait too, since they may have run in lost writes that no restore covers yet.
+func (s State) IsSuspect() bool { return s.Proven || time.Now().Before(s.Checking) }
 
 // Outlook says what follows from a Sign.
 func (s State) Outlook() string {
@@ -113,6 +118,24 @@ func Begin(ctx context.Context, in store.Contracts, from, until time.Time) error
 		return nil
 	})
 	return err
+}
+
+// Check holds what becomes due for a time, in which consumers read their last messages again.
+func Check(ctx context.Context, in store.Contracts, length time.Duration) error {
+	defer Outdate()
+	_, _, err := record.Change(ctx, in, func(s *State) error { s.Checking = time.Now().Add(length).UTC(); return nil })
+	return err
+}
+
+// BeginOnce is [Begin] for a service. It reports false if a restore covers that time already.
+func BeginOnce(ctx context.Context, in store.Contracts, from, until time.Time) (begun bool, err error) {
+	_, _, err = record.Change(ctx, in, func(s *State) error {
+		if begun = until.After(s.Until); begun {
+			s.Open, s.From, s.Until = true, from, until
+		}
+		return nil
+	})
+	return begun && err == nil, err
 }
 
 func (s *State) declare(ctx context.Context, in store.Contracts, until time.Time, open bool) {

@@ -1,12 +1,14 @@
 package world
 
 import (
+	"strings"
 	"context"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/test/random/world/site"
@@ -52,6 +54,8 @@ func (w *world) replay(s step) {
 // restore does the first two steps of docs/restore.md, with a backup of the last five days. The operator goes on when `oncebox stuck`
 // says so. With "oldest", the groups are deleted too. With "late", the bank forgets its keys meanwhile. With "answers-last", the sagas'
 // answers are replayed only after a pause.
+//
+// With "failover" and "undeclared", the services first run for a while, on a promoted replica or on a copy. Nobody begins the restore until then.
 func (w *world) restore(s step) {
 	db := w.homes[s.Name]
 	from := db.backup
@@ -77,7 +81,10 @@ func (w *world) restore(s step) {
 	if s.Has("oldest") { // the store in memory gives no sign of its restore
 		begin.Backup = from.at
 	}
-	w.operatorAt(db, nil).do(begin)
+	isUnannounced := s.HasAny("failover", "undeclared") && !w.site.IsReal()
+	if !isUnannounced {
+		w.operatorAt(db, nil).do(begin)
+	}
 	if _, ok := w.reader("answering"); ok && db == w.homes["shop"] && s.Has("answers-last") {
 		w.operatorAt(db, nil).do(repair.PauseConsumer{Consumer: "answering"})
 	}
@@ -89,16 +96,48 @@ func (w *world) restore(s step) {
 		if w.homes[r.service] != db {
 			continue
 		}
-		if s.Has("oldest") || w.readsItself(r) {
+		if s.Has("oldest") || w.readsItself(r) && !isUnannounced {
 			w.site.Rewind(r.name, r.topic, time.Time{})
 		}
 		if w.ledger.isPaused(r.name) { // as the command says
 			w.operatorAt(db, nil).do(repair.PauseConsumer{Consumer: r.name})
 		}
 	}
+	if isUnannounced {
+		w.runUnannounced(s, db, from.at)
+	}
 	db.stopped = false
 	w.supervise()
 }
+
+// runUnannounced lets the services find out what has happened. Unless they have begun the restore themselves, the operator does.
+func (w *world) runUnannounced(s step, db *database, backup time.Time) {
+	if s.Has("failover") {
+		w.site.Promote(db.number)
+	}
+	if refusal := w.tryLaunch(db); refusal == nil {
+		db.stopped = false
+		w.pass(20 * time.Second)
+	} else if !strings.Contains(refusal.Error(), "Rebuilds: the group has a position") { // the database has lost where that has begun
+		w.faults = append(w.faults, fault{vanished, "a harmless deployment is refused", refusal.Error()})
+	}
+	state, err := whole.Load(context.Background(), w.site.Store(db.number))
+	check(err)
+	loops := slices.DeleteFunc(w.readers(w.program), func(r reader) bool { return w.homes[r.service] != db || !w.readsItself(r) })
+	if !state.Open || len(loops) > 0 {
+		w.stop(s)
+	}
+	if !state.Open {
+		w.operatorAt(db, nil).do(repair.BeginRestore{Backup: map[bool]time.Time{true: backup}[state.Sign == ""]})
+	}
+	for _, r := range loops {
+		w.site.Rewind(r.name, r.topic, time.Time{})
+	}
+	db.heldUntil = time.Now().Add(time.Minute + rest)
+}
+
+// promote is a failover that loses nothing.
+func (w *world) promote(s step) { w.site.Promote(w.homes[s.Name].number) }
 
 // takeShopBack prepares to repeat the deployments since a backup, and has the clients send again.
 func (w *world) takeShopBack(to *backup) {

@@ -106,7 +106,8 @@ var verbs = []verb{
 	{"reconcile", 2, (*world).reconcileDaily, "payments", nil},
 	{"replay", 3, (*world).replay, "billing billing billing-2 mailer paying pricing noting", nil},
 	{"backup", 5, (*world).backup, "shop " + services, nil},
-	{"restore", 4, (*world).restore, "shop " + services, []string{"40 oldest", "30 late", "30 answers-last"}},
+	{"restore", 4, (*world).restore, "shop " + services, []string{"60 oldest oldest failover undeclared", "30 late", "30 answers-last"}},
+	{"promote", 2, (*world).promote, "shop " + services, nil},
 }
 
 var verbsByName = func() map[string]verb {
@@ -163,6 +164,9 @@ func draw(seed uint64) story {
 	}
 	if at := slices.IndexFunc(s, func(one step) bool { return one.Verb == "checkout" }); at >= 0 && d.IntN(5) == 0 {
 		s = slices.Replace(s, at, at+1, d.pausedAround(s[at])...)
+	}
+	if at := slices.IndexFunc(s, func(one step) bool { return one.Has("failover") }); at > 0 { // a replica is seldom as old as the first start
+		s = slices.Insert(s, max(1, at-d.IntN(8)), step{Verb: "wait", Name: "1m"}, step{Verb: "backup", Name: s[at].Name})
 	}
 	return s
 }

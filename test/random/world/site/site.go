@@ -29,6 +29,9 @@ type Site interface {
 	Backup(database int)
 	Restore(database int)
 
+	// Promote gives a database a new timeline, as a failover does. A real site does nothing.
+	Promote(database int)
+
 	// Send stores a producer's message.
 	Send(topic string, message Message)
 	// Stored returns all that a topic has ever stored, deleted messages too, in their order.

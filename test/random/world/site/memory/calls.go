@@ -2,6 +2,7 @@ package memory
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -174,8 +175,12 @@ func (c *client) Forgotten(ctx context.Context, consumer store.Consumer) (time.T
 	return ask(ctx, c.join, func() (time.Time, error) { return c.store.Forgotten(ctx, consumer) })
 }
 
+// Home has the parts of that of a Postgres whose replicas have always run.
 func (c *client) Home(ctx context.Context) (string, error) {
-	return ask(ctx, c.call, func() (string, error) { return c.store.Home(ctx) })
+	return ask(ctx, c.call, func() (string, error) {
+		own, err := c.store.Home(ctx)
+		return fmt.Sprint(own, " 15 cluster ", c.timeline.Load(), " 1 shop"), err
+	})
 }
 
 func (c *client) Lease(ctx context.Context, request store.LeaseRequest) (store.Lease, error) {

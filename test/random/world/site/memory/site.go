@@ -7,13 +7,16 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/consumer/consumertest"
+	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/memlog"
+	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store/memory"
 	"github.com/oncebox/oncebox/test/random/world/site"
@@ -32,6 +35,7 @@ type simulation struct {
 type database struct {
 	store, backup *memory.Store
 	away          bool
+	timeline      atomic.Int32
 	clients       []*client // of the open links
 }
 
@@ -49,7 +53,7 @@ func (s *simulation) Link(database int) site.Link {
 	db := s.lock(database)
 	defer s.mu.Unlock()
 	log := s.log.Client()
-	c := &client{store: db.store, log: log, away: db.away, killed: make(chan struct{}), open: make(map[*transaction]bool)}
+	c := &client{store: db.store, log: log, timeline: &db.timeline, away: db.away, killed: make(chan struct{}), open: make(map[*transaction]bool)}
 	db.clients = append(db.clients, c)
 	return &link{site: s, database: database, client: c, broker: memlog.Bind(new(consumertest.Broker), log)}
 }
@@ -95,6 +99,23 @@ func (s *simulation) Restore(database int) {
 		panic("a restore needs a backup, and a database without open links")
 	}
 	db.store = db.backup.Clone()
+}
+
+// Promote also gives a restored database the identity that it has on record, as a replica has its primary's.
+func (s *simulation) Promote(database int) {
+	db := s.lock(database)
+	defer s.mu.Unlock()
+	db.timeline.Add(1)
+	own, _ := db.store.Home(context.Background())
+	_, _, err := note.Name[whole.State](note.Restore).Change(context.Background(), db.store, func(state *whole.State) error {
+		if former, _, _ := strings.Cut(state.Home, " "); former != "" {
+			state.Home = strings.Replace(state.Home, former, own, 1)
+		}
+		return nil
+	})
+	if err != nil {
+		panic(err)
+	}
 }
 
 func (s *simulation) DatabaseAway(database int, away bool) {

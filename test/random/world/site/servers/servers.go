@@ -92,6 +92,8 @@ func (s *servers) Backup(number int) {
 	s.backups[number] = dump
 }
 
+func (*servers) Promote(int) {}
+
 func (s *servers) Restore(number int) {
 	s.database(number).drop()
 	s.mu.Lock()

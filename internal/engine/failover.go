@@ -1,0 +1,83 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/store"
+)
+
+// After a failover, a service reads its last messages again. One that was acked and is about to run proves that writes were lost.
+
+// recheckOf returns the check by which a delivery proves a loss that its consumer has not declared yet, or nil. Its claim must be new.
+func (c *Core) recheckOf(d *delivery) *feedback.Recheck {
+	if c.service.Recheck == nil {
+		return nil
+	}
+	check := c.service.Recheck.Load()
+	if check == nil || check.Declared.Load() || d.isCall() || d.due() != nil || d.message.isRedriven() || d.stamp.Sub(check.Noticed) > time.Hour {
+		return nil
+	}
+	partition, offset := "0", d.message.Metadata["nats_sequence"]
+	if d.source == headers.Kafka {
+		partition, offset = d.message.Metadata["kafka_partition"], d.message.Metadata["kafka_offset"]
+	}
+	in, noPartition := strconv.ParseInt(partition, 10, 32)
+	at, noOffset := strconv.ParseInt(offset, 10, 64)
+	if noPartition != nil || noOffset != nil || at >= check.Acked[int32(in)] {
+		return nil
+	}
+	return check
+}
+
+func (c *Transactional) anyLost(_ context.Context, b *batch, _ store.Batch) (bool, error) {
+	return slices.ContainsFunc(b.all, func(d *delivery) bool { return d.isNew && d.verdict == dedup.Proceed && c.recheckOf(d) != nil }), nil
+}
+
+// declareLoss begins the restore, and waits until all processes know of it: they take the sagas that the message starts.
+func (c *Transactional) declareLoss(ctx context.Context, d *delivery) (_ Outcome, ended bool) {
+	check := c.recheckOf(d)
+	if check == nil {
+		return Outcome{}, false
+	}
+	err := c.declare(ctx, check)
+	switch {
+	case err != nil:
+		return c.retryAfterOutage(ctx, d, err), true
+	case !deadline.Sleep(ctx, check.Spread):
+		return c.interrupted(ctx, d, ctx.Err()), true
+	}
+	check.Declared.Store(true)
+	return Outcome{}, false
+}
+
+// declare returns once this consumer knows of the restore.
+func (c *Core) declare(ctx context.Context, check *feedback.Recheck) error {
+	return c.briefly(ctx, func(ctx context.Context) error {
+		if err := check.Lose(ctx); err != nil {
+			return err
+		}
+		return c.restores.Renew(ctx, c.roles)
+	})
+}
+
+// declareLoss lets the restore hold the intent. If that fails, its outcome stays unknown.
+func (l *Leased) declareLoss(ctx context.Context, e *leasedDelivery, o *owned) (_ Outcome, ended bool) {
+	check := l.recheckOf(e.delivery)
+	if o == nil || !e.created || check == nil {
+		return Outcome{}, false
+	}
+	if err := l.declare(ctx, check); err != nil {
+		released := l.release(ctx, o, store.Release{Reason: "it was acked before a failover, which has lost its record"})
+		return l.unavailable(ctx, e, l.classOf(err), errors.Join(err, released)), true
+	}
+	check.Declared.Store(true)
+	return Outcome{}, false
+}
