@@ -1,6 +1,7 @@
 package saga
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,6 +77,11 @@ func (r *Runner) answer(ctx context.Context, msg *message.Message) error {
 				return out, ErrNotAwaited
 			}
 			return r.takeLate(ctx, d, current, in)
+		}
+		if out.what == refused {
+			if own, err := r.hasSentOwn(ctx, current, to.Step, out); own || err != nil { // its own command has an answer too
+				return out, cmp.Or(err, errHarmless)
+			}
 		}
 		if out.what == succeeded && current.Unreadable != nil {
 			return out, dedup.NotNow(current.Unreadable)

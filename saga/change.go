@@ -77,6 +77,9 @@ func (p plan) after(state store.SagaState, out outcome) (store.SagaState, error)
 		state.Attempts = 0
 		return state, nil
 	}
+	if out.unsent {
+		state.Sent, state.Awaiting = true, true
+	}
 	return p.advance(state, out.what)
 }
 

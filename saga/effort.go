@@ -35,6 +35,8 @@ type outcome struct {
 	err   error         // of a failure
 	delay time.Duration // before the next run, at least
 	note  string        // for the log, in place of a failure
+	// unsent means that the step counts as sent first, although no command leaves: a run that a restore has lost may have sent it.
+	unsent bool
 
 	who, why string // of an operator's decision
 	pausing  bool   // the decision has found the instance between two tries of its step

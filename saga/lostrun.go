@@ -44,8 +44,10 @@ type lostRun struct {
 	// reason begins each reason for which the instance is parked.
 	reason string
 	log    []store.SagaEntry
-	// replays means that its answers are replayed. mayHaveSent lets the current step do all but send its command.
-	replays, mayHaveSent bool
+	// replays means that its answers are replayed.
+	replays bool
+	// held is the outcome that takes the place of the current step's command, or zero.
+	held outcome
 	// told means that an operator has decided after all its answers were replayed. So they show each command that it has sent.
 	told bool
 }
@@ -164,13 +166,11 @@ func (e *effort) holdStep() outcome {
 	return outcome{what: condemned, err: errors.New(lost.reason + questions)}
 }
 
-// endHeld saves the result of holdStep. A command or an event counts as awaited first, so that a parked instance takes it.
+// endHeld saves the result of holdStep. A command or an event counts as awaited in the same change, so that a parked instance takes it.
 func (e *effort) endHeld(ctx context.Context, out outcome) (on bool) {
 	if e.lost.replays && e.plan.kindOf(e.found.SagaState) == commanded {
-		e.lost.mayHaveSent = true
-		if on := e.transact(ctx); !e.found.Awaiting || e.found.Status.Parked() {
-			return on
-		}
+		e.lost.held, e.lost.held.unsent = out, true
+		return e.transact(ctx)
 	}
 	return e.end(ctx, out)
 }
@@ -217,6 +217,9 @@ func (r *Runner) meetLostRun(ctx context.Context, d *definition, current store.S
 		if _, err := d.plan.advance(current.SagaState, turned); err != nil {
 			return out, errUndoneMeanwhile
 		}
+		if own, err := r.hasSentOwn(ctx, current, to.Step, said); own || err != nil {
+			return outcome{what: turned}, err
+		}
 		return outcome{what: turned, note: noteUndone + to.Step}, nil
 	case !d.plan.hasPassed(current.SagaState, to):
 		return out, comesEarly(current.ChangedAt)
@@ -230,11 +233,24 @@ func (r *Runner) meetLostRun(ctx context.Context, d *definition, current store.S
 	return out, nil
 }
 
+// hasSentOwn reports whether an instance has sent the command of a step under another key than the lost run that has the answer said.
+func (r *Runner) hasSentOwn(ctx context.Context, current store.Saga, step string, said outcome) (bool, error) {
+	if said.note == "" {
+		return false, nil
+	}
+	log, err := r.store.SagaLog(ctx, current.ID, longestLog)
+	lost := lostRun{log: log}
+	return lost.began() == "" && lost.hasSent(step), err
+}
+
+func (l lostRun) hasSent(step string) bool {
+	return slices.ContainsFunc(l.log, func(one store.SagaEntry) bool { return one.Step == step && one.Event == string(sent) })
+}
+
 // covers reports whether a step that an answer shows as done is compensated: by the lost run, or by the instance under the same start.
 // note is that of the answer, if it has another start than the instance.
 func (l lostRun) covers(step, note string) bool {
-	hasSent := slices.ContainsFunc(l.log, func(one store.SagaEntry) bool { return one.Step == step && one.Event == string(sent) })
-	return l.hasUndone(step) || hasSent && l.began() == strings.TrimPrefix(note, noteBegan)
+	return l.hasUndone(step) || l.hasSent(step) && l.began() == strings.TrimPrefix(note, noteBegan)
 }
 
 func (l lostRun) hasUndone(step string) bool {

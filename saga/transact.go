@@ -73,17 +73,21 @@ func (e *effort) act(ctx context.Context, current store.Saga) (outcome, error) {
 		failpoint.Hit(failpoint.SagaWritten)
 		return outcome{what: succeeded, data: data}, err
 	}
+	out := outcome{what: sent}
+	if e.lost.held.unsent {
+		out = e.lost.held
+	}
 	if action.event != nil {
-		return outcome{what: sent}, nil
+		return out, nil
 	}
 	command, data, err := action.send(ctx, current.Data)
-	if err != nil || e.lost.mayHaveSent {
-		return outcome{what: sent, data: data}, err
+	if out.data = data; err != nil || out.unsent {
+		return out, err
 	}
 	command.Headers = e.addressed(command.Headers, current)
 	err = outbox.Append(ctx, e.store, command)
 	failpoint.Hit(failpoint.SagaWritten)
-	return outcome{what: sent, data: data}, err
+	return out, err
 }
 
 // addressed returns the headers of a command with those of the instance's current action.

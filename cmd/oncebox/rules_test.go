@@ -18,7 +18,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/restore/backup"
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/console"
 	"github.com/oncebox/oncebox/dedup"
@@ -26,6 +25,7 @@ import (
 	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/destination"
 	"github.com/oncebox/oncebox/internal/money/reconciled"
+	"github.com/oncebox/oncebox/internal/restore/backup"
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/address"

@@ -140,19 +140,32 @@ func (c *Core) RestoredUntil() time.Time { return c.restores.Known().Until }
 // no later than its message.
 func (c *Core) MayHaveBegun(ctx context.Context, sent time.Time) (bool, error) {
 	state, lineage := c.restores.Known(), c.lineage()
-	run, isLeased := ctx.Value(settlementKey{}).(*settlement)
-	isLeased = isLeased && run.of == c && run.lease != nil
-	if state.Sign != "" || !state.Until.IsZero() && sent.Add(-age.Skew).Before(state.Until) && (!isLeased || !run.released) {
+	run := c.runIn(ctx)
+	if state.Sign != "" || run == nil && !state.Until.IsZero() && sent.Add(-age.Skew).Before(state.Until) { // under a lease, a restore holds it until an operator knows
 		return true, nil
 	}
 	if lineage != nil && len(lineage.Earlier) > 0 && (lineage.Until.IsZero() || sent.Add(-age.Skew).Before(lineage.Until)) {
 		return true, nil
 	}
-	if !isLeased {
-		return false, nil
-	}
-	if !run.fresh {
+	if run != nil && !run.fresh {
 		return true, nil
+	}
+	return c.HasCalled(ctx)
+}
+
+// runIn returns the leased run of this consumer that ctx belongs to, or nil.
+func (c *Core) runIn(ctx context.Context) *settlement {
+	if run, is := ctx.Value(settlementKey{}).(*settlement); is && run.of == c && run.lease != nil {
+		return run
+	}
+	return nil
+}
+
+// HasCalled reports whether the intent that runs in ctx has a provider call on record that may have had an effect.
+func (c *Core) HasCalled(ctx context.Context) (bool, error) {
+	run := c.runIn(ctx)
+	if run == nil {
+		return false, nil
 	}
 	made, err := run.calls.Calls(ctx, run.lease.ClaimID)
 	return slices.ContainsFunc(made, func(one store.MadeCall) bool { return !one.Fate().Harmless() }), err // in any generation

@@ -17,6 +17,7 @@ import (
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/engine/retrier"
 	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/store"
 )
@@ -375,7 +376,7 @@ func (c *Core) deferFailed(ctx context.Context, d *delivery, event Event, err er
 
 // letterOfRun returns the dead letter of a message whose own run has failed.
 func (c *Core) letterOfRun(d *delivery) store.DeadLetter {
-	letter := d.letterInLane()
+	letter := c.letterInLane(d)
 	if d.deferral != nil && d.deferral.config.HoldKey && d.lane != ([16]byte{}) {
 		if held := c.deferred(d); !c.hasNoLane(held) {
 			letter.Holds = &held
@@ -384,9 +385,14 @@ func (c *Core) letterOfRun(d *delivery) store.DeadLetter {
 	return letter
 }
 
-// letterInLane returns a delivery's dead letter, with the lane to which a redrive returns it.
-func (d *delivery) letterInLane() store.DeadLetter {
+// letterInLane returns a delivery's dead letter, with the lane to which a redrive returns it. If a restore may have lost an earlier
+// run, the letter has its origin too, since a redrive may come after the end of that restore.
+func (c *Core) letterInLane(d *delivery) store.DeadLetter {
 	letter := *d.letter
+	state, isKeyed := c.restores.Known(), letter.MessageID != "" && !letter.ClaimID.IsZero() && d.verdict != dedup.KeyReused
+	if at := c.cutoffs(state).Caused(d.times(context.Background())); isKeyed && state.Doubts(at) {
+		letter.Metadata = restore.Dated(maps.Clone(letter.Metadata), at)
+	}
 	if d.lane != ([16]byte{}) && letter.MessageID != "" { // else its ID would depend on that
 		letter.Metadata = maps.Clone(letter.Metadata)
 		if letter.Metadata == nil {

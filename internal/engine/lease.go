@@ -149,8 +149,7 @@ type settlement struct {
 	// These are the run's, for [Core.MayHaveBegun].
 	calls store.ProviderCalls
 	lease *store.RecordLease
-	// released means that an operator has found the intent without effect, after a restore or a sweep.
-	fresh, released bool
+	fresh bool
 
 	mu      sync.Mutex
 	writes  []func(ctx context.Context) error

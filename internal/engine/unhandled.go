@@ -61,7 +61,7 @@ func (c *Core) letterOfKept(d *delivery, lane [16]byte) store.DeadLetter {
 	if d.lane = d.due().Lane; d.lane != lane { // it has waited in the lane of its key
 		return c.letterOfRun(d)
 	}
-	letter := d.letterInLane()
+	letter := c.letterInLane(d)
 	letter.Holds = new(c.deferred(d))
 	return letter
 }

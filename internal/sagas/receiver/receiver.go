@@ -101,7 +101,7 @@ func (r *Receiver) admit(msg *message.Message) (*command, error) {
 	c, err := r.open(envelopeOf(msg))
 	if err == nil {
 		c.msg.SetContext(context.WithoutCancel(msg.Context())) // book outlasts the call, and may need the values of middleware
-		err = errors.Join(r.CheckTopic(c.topic), c.checkAge())
+		err = errors.Join(r.CheckTopic(c.topic), c.checkAge(msg.Context()))
 	}
 	if err != nil && !errors.Is(err, store.ErrUnavailable) {
 		err = dedup.Permanent(err)
@@ -113,13 +113,15 @@ func (r *Receiver) admit(msg *message.Message) (*command, error) {
 const ageMargin = 24 * time.Hour
 
 // checkAge refuses a command that may have outlived the claim of its compensation. The broker's timestamp can't tell, since the
-// command may have been held up before it was published.
-func (c *command) checkAge() error {
-	sent, err := time.Parse(time.RFC3339, c.msg.Metadata[address.Sent])
-	if err == nil && !c.undoes && time.Since(sent) > c.Consumer.Retention-ageMargin {
-		return fmt.Errorf("%w: if its saga still waits for it, run oncebox saga retry there", letter.ErrOldCommand)
+// command may have been held up before it was published. One that has called its provider may finish: a compensation waits for that.
+func (c *command) checkAge(ctx context.Context) error {
+	if sent, err := time.Parse(time.RFC3339, c.msg.Metadata[address.Sent]); err != nil || c.undoes || time.Since(sent) <= c.Consumer.Retention-ageMargin {
+		return nil //nolint:nilerr // an earlier release does not say when it was sent
 	}
-	return nil
+	if has, err := engine.CoreOf(c.Engine).HasCalled(ctx); has || err != nil {
+		return err
+	}
+	return fmt.Errorf("%w: if its saga still waits for it, run oncebox saga retry there", letter.ErrOldCommand)
 }
 
 // Receive runs the handler of a message, and answers in the transaction of its effect.

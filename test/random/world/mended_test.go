@@ -85,4 +85,10 @@ var mendedStories = []string{
 	"open mall paying reminders payments-apart; send o1; restore payments late; restore shop; attend all; sleep 960h",
 	"open mall fed; reuse o1; retry b1; price v1; pause answering; checkout c1 flaky; pay c1; wait 20m; wait 20m; checkout c2; reconcile payments; price v2 flaky; " +
 		"reconcile payments; pause till; reuse o1; replay billing-2; fill invoices; attend all unsure; resume all; back all; lose depot 10; send o2",
+	"open mall payments-apart depot-apart; away payments; pause stock; checkout c1; wait 20m; restore shop; kill depot 9; attend all; resume all",
+	"open mall checkout-com; restore depot; attend all; pause till; checkout c1; wait 20m; wait 20m; kill shop; checkout c2 bounced; upset bank",
+	"open mall payments-apart; restore shop; attend all; rekey billing; checkout c5 layaway; checkout c6; checkout c8 quick; kill depot 12",
+	"open mall paying payments-apart; rekey billing; send o1; restore shop; sleep 960h",
+	"open mall paying fed; restore payments; sleep 240h; attend all; away payments; send o4",
+	"open mall paypal; restore shop; wait 20m; checkout c3 flaky split; backup shop; backup shop; sleep 960h",
 }

@@ -1,10 +1,10 @@
 package world
 
 import (
-	"strings"
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/repair"
@@ -185,6 +185,9 @@ const mostRounds = 6
 func (o operator) afterRestore() {
 	wasRestored := !o.db.restoredFrom.IsZero()
 	o.db.restoredFrom = time.Time{}
+	if learnt := time.Now().Add(time.Second); wasRestored && learnt.After(o.db.heldUntil) { // as docs/restore-details.md says
+		o.db.heldUntil = learnt
+	}
 	if wasRestored && !o.how.Has("unsure") && o.db == o.homes["shop"] && mentions(o.story, "checkout") {
 		o.do(repair.DecideRestoredSagas{})
 	}
