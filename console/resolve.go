@@ -2,7 +2,9 @@ package console
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 
 	"github.com/oncebox/oncebox/internal/repair"
@@ -114,6 +116,8 @@ func (v *visit) resolve(ctx context.Context) error {
 	_, err = repair.Resolve{Order: by, Claim: id, Version: version, Verb: found.verb}.Do(ctx, v.roles)
 	if repair.IsRecordRefusal(err) {
 		return errChanged
+	} else if errors.Is(err, repair.ErrNeedsResult) {
+		return refusal{http.StatusConflict, "Nothing was changed: " + err.Error() + "."}
 	} else if err != nil {
 		return err
 	}

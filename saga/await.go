@@ -119,11 +119,29 @@ func (r *Runner) undelivered(ctx context.Context, id dedup.ClaimID, from handle.
 	if errors.Is(err, store.ErrNoSaga) && !newest.brings(steps, from) {
 		return nil
 	}
+	if errors.Is(err, store.ErrNoSaga) {
+		err = r.nameOtherSaga(ctx, from, event, err)
+	}
 	at := steps[0]
 	if len(steps) > 1 && errors.Is(err, letter.ErrLateEvent) {
 		at = r.stepWithoutEvent(ctx, newest, id, steps)
 	}
 	return &stepError{letter.Step{Saga: newest.name, Name: newest.plan[at].Name, Instance: id}, err}
+}
+
+// nameOtherSaga explains the error of an event without an instance, if another saga has one for it. It is no reason to ack: the
+// event may be meant for both, and this saga's instance be still to start.
+func (r *Runner) nameOtherSaga(ctx context.Context, from handle.Source, event reflect.Value, err error) error {
+	for source, other := range r.sources {
+		if other.name == r.sources[from].name || !source.IsLike(from) {
+			continue
+		}
+		instances, _ := other.instancesFor(source, event) // its own consumer reports that
+		if slices.ContainsFunc(instances, func(id dedup.ClaimID) bool { _, err := r.store.FindSaga(ctx, id); return err == nil }) {
+			return fmt.Errorf("%w; saga %q has one: if the event is only for that, drop it, and let Await return the zero Key for such events", err, other.name)
+		}
+	}
+	return err
 }
 
 // stepWithoutEvent returns the first of these steps that has had no event, or else the last. Only the log knows, once steps are undone.

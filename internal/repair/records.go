@@ -24,6 +24,8 @@ type Resolve struct {
 	Version int64
 	// Verb is ResolveCompleted, ResolveFailed, ResolveReopened or ResolveRepeated.
 	Verb store.Verb
+	// WithoutResult completes a saga's command although its compensation then lacks the result.
+	WithoutResult bool
 }
 
 // The refusals of [Resolve].
@@ -49,11 +51,11 @@ func (a Resolve) Word() string {
 
 // Arguments implements [Action].
 func (a Resolve) Arguments() []string {
-	return []string{"records", a.Word(), a.Claim.String(), "--expect-version", strconv.FormatInt(a.Version, 10)}
+	return commandLine{"records", a.Word(), a.Claim.String(), "--expect-version", strconv.FormatInt(a.Version, 10)}.on("--without-result", a.WithoutResult)
 }
 
-// Plan returns the record, also with a refusal: [ErrOtherVersion], [ErrNotUnresolved], or an error of [MayRepeat]. Other
-// errors are the store's, such as [store.ErrNoClaim].
+// Plan returns the record, also with a refusal: [ErrOtherVersion], [ErrNotUnresolved], [ErrNeedsResult], or an error of [MayRepeat].
+// Other errors are the store's, such as [store.ErrNoClaim].
 func (a Resolve) Plan(ctx context.Context, st *roles.Store) (store.RecordState, error) {
 	if err := cmp.Or(needRole(st.Repairs), needRole(st.Resolver)); err != nil {
 		return store.RecordState{}, err
@@ -62,8 +64,20 @@ func (a Resolve) Plan(ctx context.Context, st *roles.Store) (store.RecordState, 
 	if err != nil {
 		return record, err
 	}
-	return record, a.check(record)
+	if err = a.check(record); err != nil || a.Verb != store.ResolveCompleted || a.WithoutResult {
+		return record, err
+	}
+	if _, cannot := MayRepeat(record); cannot == nil {
+		if is, err := ending.IsToBeUndone(ctx, st, record); is || err != nil {
+			return record, cmp.Or(err, ErrNeedsResult)
+		}
+	}
+	return record, nil
 }
+
+// ErrNeedsResult refuses to complete a command that its handler can still finish.
+var ErrNeedsResult = errors.New("this is a command whose saga has turned back, and its compensation needs the result: let its handler finish it, " +
+	"with `oncebox reconcile --finish` or `oncebox records repeat`. If you have booked it by hand, use `oncebox records complete --without-result`, and make the refund yourself")
 
 func (a Resolve) check(one store.RecordState) (err error) {
 	switch {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox"
@@ -171,4 +172,31 @@ func TestLetters_OfLateEventsWhoseSagaHasUndoneAllAreOneGroup(t *testing.T) {
 	copies, err := m.Store().Forecast(t.Context(), m.letters("waiting")[:1])
 	require.NoError(t, err)
 	require.Equal(t, "will stay: too late for its saga", repair.WordsFor(copies[0]).Short, "a copy of one that was dropped")
+}
+
+func TestAsk_RefundsNoPaidOrderWhileAConsumerOfAnotherDatabaseIsPaused(t *testing.T) {
+	on, names, own := brokers["NATS"](t), own(""), setup(t)
+	apart := &bed{t: t, db: setupDatabase(t)}
+	payments, m := open(apart, apart.database(), apart.config(on)), &market{shop: open(own, own.database(), own.config(on))}
+	oncebox.Handle(payments.Service, "settling"+names, "provider"+names, func(ctx context.Context, _ pgx.Tx, e Cleared) error {
+		return oncebox.Publish(ctx, "news"+names, e)
+	})
+	m.checkout = oncebox.AddSaga(m.Service, saga.Definition[purchase]{Name: "checkout", Steps: []saga.Step[purchase]{{
+		Name: "paid", Timeout: time.Hour,
+		Do:  oncebox.Await[purchase](m.Service, "waiting"+names, "news"+names, func(e Cleared) dedup.Key { return keyOfPurchase(e.Order) }, nil),
+		Ask: func(_ context.Context, p *purchase) (bool, error) { return p.ID == "paid", nil },
+	}}})
+	m.start()
+	payments.start()
+	payments.pause("settling" + names)
+	m.begin("paid")
+	m.begin("abandoned")
+	m.awaitWaiting(2)
+	send(payments, "provider"+names, Cleared{Event: "e1", Order: "paid"})
+	m.runOut(time.Hour)
+	m.reaches("paid", store.SagaCompleted)
+	m.reaches("abandoned", store.SagaRolledBack)
+	payments.resume("settling" + names)
+	m.await("waiting"+names+" claimed", 1)
+	require.Empty(t, m.letters("waiting"+names))
 }

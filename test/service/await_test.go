@@ -368,3 +368,16 @@ func TestSaga_HasASpanForEachStepInOneTrace(t *testing.T) {
 	}
 	require.Subset(t, names, []string{"checkout reserve", "process depot", "process answering", "checkout confirm", "checkout undo reserve"})
 }
+
+func TestAwait_NamesTheOtherSagaThatHasAnInstanceForItsEvent(t *testing.T) {
+	m := &market{shop: setup(t).shop()}
+	m.checkout = oncebox.AddSaga(m.Service, awaiting(m.Service, time.Hour))
+	oncebox.AddSaga(m.Service, saga.Definition[purchase]{Name: "refill", Steps: []saga.Step[purchase]{{
+		Name: "approved", Timeout: time.Hour,
+		Do: oncebox.Await[purchase](m.Service, "refilling", "news", func(e Approved) dedup.Key { return keyOfPurchase(e.Order) }, nil),
+	}}})
+	m.start()
+	m.begin("o1")
+	send(m.shop, "news", Approved{"e1", "o1", "ann"})
+	require.Contains(t, m.forecast("refilling").Letter.Reason, `saga "checkout" has one`)
+}

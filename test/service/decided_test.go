@@ -12,9 +12,13 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/sagas/address"
 	commands "github.com/oncebox/oncebox/internal/sagas/ending"
 	"github.com/oncebox/oncebox/internal/testing/await"
+	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
 )
@@ -190,4 +194,29 @@ func TestHandle_LeavesTheAnswerOfADecidedCommandToTheProgram(t *testing.T) {
 	require.False(t, m.decide(letter, store.ResolveFailed))
 	require.NoError(t, m.redrive(letter, true))
 	m.reaches("o1", store.SagaCompleted)
+}
+
+func TestCommand_WhoseSagaHasTurnedBackIsNotCompletedWithoutItsResult(t *testing.T) {
+	bank, err := fakeprovider.Start(provider.StripeV1(), fakeprovider.Config{})
+	require.NoError(t, err)
+	t.Cleanup(bank.Close)
+	bank.Plan("o1", fakeprovider.BadGateway)
+	charge := chargeAt(t, bank)
+	m := startMarket(t, receivesLeased(consumer.Manual()), func(ctx context.Context) error {
+		_, err := charge(ctx, OrderPaid{OrderID: "o1"})
+		return err
+	})
+	m.deliver(m.buy("o1"))
+	record, err := m.Store().FindRecord(t.Context(), m.forecast("depot").Letter.ClaimID)
+	require.NoError(t, err)
+	completing := repair.Resolve{Order: asAnn, Claim: record.ClaimID, Version: record.Record.LockVersion, Verb: store.ResolveCompleted}
+	_, err = completing.Plan(t.Context(), roles.Of(m.Store()))
+	require.NoError(t, err)
+	m.exec(`UPDATE `+m.db.Schema+`.dead_letter SET metadata = metadata || jsonb_build_object($1::text, '2020-01-01T00:00:00Z')`, address.Deadline)
+	_, err = completing.Do(t.Context(), roles.Of(m.Store()))
+	require.ErrorIs(t, err, repair.ErrNeedsResult)
+	completing.WithoutResult = true
+	answered, err := completing.Do(t.Context(), roles.Of(m.Store()))
+	require.NoError(t, err)
+	require.True(t, answered)
 }

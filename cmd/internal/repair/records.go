@@ -12,7 +12,6 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/money/reconciled"
 	"github.com/oncebox/oncebox/internal/repair"
-	"github.com/oncebox/oncebox/internal/sagas/ending"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -249,9 +248,6 @@ func explainNoRecord(ctx context.Context, st store.Repairs, id dedup.ClaimID, er
 	return fmt.Errorf("record %s: %w: it has not begun, or is forgotten; see `%s`", id, store.ErrNoClaim, repair.Line(repair.Inspect{View: repair.ViewStory, Subject: id.String()}))
 }
 
-var errNeedsResult = errors.New("this is a command whose saga has turned back, and its compensation needs the result: let its handler finish it, " +
-	"with `oncebox reconcile --finish` or `oncebox records repeat`. If you have booked it by hand, add --without-result, and make the refund yourself")
-
 // resolveCommand returns a command that resolves an unknown outcome.
 func resolveCommand(verb store.Verb, short, long string) *cobra.Command {
 	var seen int64
@@ -263,8 +259,8 @@ func resolveCommand(verb store.Verb, short, long string) *cobra.Command {
 			"version from `oncebox records show` as --expect-version.",
 	}
 	command.Flags().Int64Var(&seen, "expect-version", 0, "the record's version, from 'oncebox records show' (required)")
-	noResult := verb != store.ResolveCompleted
-	if !noResult {
+	var noResult bool
+	if verb == store.ResolveCompleted {
 		command.Flags().BoolVar(&noResult, "without-result", false, "complete a saga's command although its compensation then lacks the result")
 	}
 	return cli.Changes(command, func(ctx context.Context, s *cli.Session, st resolvingStore, o cli.Order, args []string) error {
@@ -275,15 +271,10 @@ func resolveCommand(verb store.Verb, short, long string) *cobra.Command {
 		if seen < 1 {
 			return cli.WrongUse("--expect-version is missing; see `oncebox records show %s`", id)
 		}
-		action := repair.Resolve{Order: orderOf(o), Claim: id, Version: seen, Verb: verb}
+		action := repair.Resolve{Order: orderOf(o), Claim: id, Version: seen, Verb: verb, WithoutResult: noResult}
 		one, err := action.Plan(ctx, s.Roles())
 		if err != nil {
 			return explainNoRecord(ctx, st, id, explainRefusal(one, seen, err))
-		}
-		if _, cannot := repair.MayRepeat(one); !noResult && cannot == nil {
-			if is, err := ending.IsToBeUndone(ctx, s.Roles(), one); is || err != nil {
-				return cmp.Or(err, errNeedsResult)
-			}
 		}
 		noteDenied(s, verb, action.Denies(one))
 		if !o.Dry {

@@ -115,6 +115,9 @@ func listSagasCommand() *cobra.Command {
 				return err
 			}
 		}
+		if !live {
+			defer noteRestoredSagas(ctx, s)
+		}
 		if len(found) > limit {
 			found = found[:limit]
 			s.Note("there are more; see --limit")

@@ -41,9 +41,10 @@ func (v Verdict) Advice() string {
 			"Check with the provider, and book what has moved; do not pay again",
 		Unchecked: "states an amount that the export can't confirm, so --apply leaves it. Take an export with the amount, or give --ignore-amounts",
 		Reversed:  "was refunded, returned or charged back, in whole or in part, but not by a call that was compared. Find out why, and book it; do not pay or refund again",
-		Declined:  "completed here, declined or cancelled at the provider. Check whether your books have it as paid; do not pay again, since a later try may have succeeded",
-		Pending:   "is in progress at the provider, or only authorized. Compare again with a later export; do not release the record, or pay again",
-		Unclear:   "the export does not show the payment's status, or which call of a step made it. Check with the provider; do not release the record, or pay again",
+		Declined: "completed here, declined or cancelled at the provider. Check whether your books have it as paid; a saga that has turned back for it needs nothing. " +
+			"Do not pay again, since a later try may have succeeded",
+		Pending: "is in progress at the provider, or only authorized. Compare again with a later export; do not release the record, or pay again",
+		Unclear: "the export does not show the payment's status, or which call of a step made it. Check with the provider; do not release the record, or pay again",
 		Missing: "confirmed by the provider before --until, and not in the export. Its handler may not send the reference, or the export may begin later than --since. " +
 			"Check with the provider; do not pay again",
 		Absent:      "confirmed by the provider, and not in the export, which may be too old or incomplete. Use --until to say where its data ends; do not pay again",

@@ -139,7 +139,10 @@ func (o operator) do(action repair.Action) {
 		_, err = a.Do(ctx, o.store)
 	case repair.Resolve:
 		a.Order = byAnn
-		_, err = a.Do(ctx, o.store)
+		if _, err = a.Do(ctx, o.store); errors.Is(err, repair.ErrNeedsResult) { // it is booked by hand by now
+			a.WithoutResult = true
+			_, err = a.Do(ctx, o.store)
+		}
 	case repair.DecideSagas:
 		a.Order = byAnn
 		_, err = a.Do(ctx, o.store)

@@ -425,7 +425,26 @@ func (s service[Tx]) awaiting(kind, name string) saga.Step[purchase] {
 		p.Payments = append(p.Payments, event.Number)
 		return nil
 	}
-	return saga.Step[purchase]{Name: name, Timeout: paymentTimeout, Do: oncebox.Await(s.Service, name, topicPayments, instance, take)}
+	step := saga.Step[purchase]{Name: name, Timeout: paymentTimeout, Do: oncebox.Await(s.Service, name, topicPayments, instance, take)}
+	if s.world.setup.Has("asks") {
+		step.Ask = s.world.askBank
+	}
+	return step
+}
+
+// askBank reports whether the customer has made a payment that the purchase lacks.
+func (w *world) askBank(_ context.Context, p *purchase) (bool, error) {
+	if w.bank.isAway() {
+		return false, errors.New("the bank is away")
+	}
+	of := w.ledger.intent(p.ID)
+	for n := range of.paid {
+		if number := of.paymentNumber(n + 1); !slices.Contains(p.Payments, number) {
+			p.Payments = append(p.Payments, number)
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 func (s service[Tx]) openDoors() {

@@ -49,7 +49,7 @@ const (
 //	fed                            loops of the program's own feed all consumers of each service, and the broker deletes nothing
 var opening = verb{"open", 0, func(*world, step) {}, "mall", []string{
 	"50 paying", "50 manual reconciler", "25 reminders", "15 job", "40 payments-apart", "30 depot-apart", "40 forever", "40 made-keys message-ids",
-	"15 abandon retry-failure", "40 adyen paypal checkout-com gocardless", "20 pivot", "10 dues", "30 loops fed",
+	"15 abandon retry-failure", "40 adyen paypal checkout-com gocardless", "20 pivot", "10 dues", "30 loops fed", "30 asks",
 }}
 
 // verbs are described where they are carried out. These words give a message a cause to fail, which lasts until "fix":
