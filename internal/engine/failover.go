@@ -22,7 +22,7 @@ func (c *Core) recheckOf(d *delivery) *feedback.Recheck {
 		return nil
 	}
 	check := c.service.Recheck.Load()
-	if check == nil || check.Declared.Load() || d.isCall() || d.due() != nil || d.message.isRedriven() || d.stamp.Sub(check.Noticed) > time.Hour {
+	if check == nil || check.Declared.Load() || d.wasKeyless || d.isCall() || d.due() != nil || d.message.isRedriven() || d.stamp.Sub(check.Noticed) > time.Hour {
 		return nil
 	}
 	partition, offset := "0", d.message.Metadata["nats_sequence"]
@@ -44,7 +44,7 @@ func (c *Transactional) anyLost(_ context.Context, b *batch, _ store.Batch) (boo
 // declareLoss begins the restore, and waits until all processes know of it: they take the sagas that the message starts.
 func (c *Transactional) declareLoss(ctx context.Context, d *delivery) (_ Outcome, ended bool) {
 	check := c.recheckOf(d)
-	if check == nil {
+	if check == nil || c.findKeyless(ctx, d) {
 		return Outcome{}, false
 	}
 	err := c.declare(ctx, check)
@@ -56,6 +56,23 @@ func (c *Transactional) declareLoss(ctx context.Context, d *delivery) (_ Outcome
 	}
 	check.Declared.Store(true)
 	return Outcome{}, false
+}
+
+// findKeyless reports whether a message was acked as a dead letter without a claim, since its key could not be read then. It proves
+// no loss. If that can't be known, it counts as one.
+func (c *Core) findKeyless(ctx context.Context, d *delivery) bool {
+	if c.roles.Repairs == nil || c.roles.Auditing == nil {
+		return false
+	}
+	id := c.letterOf(d.message).ID()
+	ctx, cancel := c.bounded(ctx)
+	defer cancel()
+	_, err := c.roles.Repairs.FindLetter(ctx, id)
+	if d.wasKeyless = err == nil; errors.Is(err, store.ErrNoLetter) {
+		trail, _ := c.roles.Auditing.Trail(ctx, store.TrailQuery{About: store.AboutLetter}, 1000)
+		d.wasKeyless = slices.ContainsFunc(trail, func(one store.TrailEntry) bool { return one.Letter == id })
+	}
+	return d.wasKeyless
 }
 
 // declare returns once this consumer knows of the restore.
@@ -71,7 +88,7 @@ func (c *Core) declare(ctx context.Context, check *feedback.Recheck) error {
 // declareLoss lets the restore hold the intent. If that fails, its outcome stays unknown.
 func (l *Leased) declareLoss(ctx context.Context, e *leasedDelivery, o *owned) (_ Outcome, ended bool) {
 	check := l.recheckOf(e.delivery)
-	if o == nil || !e.created || check == nil {
+	if o == nil || !e.created || check == nil || l.findKeyless(ctx, e.delivery) {
 		return Outcome{}, false
 	}
 	if err := l.declare(ctx, check); err != nil {

@@ -25,6 +25,9 @@ var (
 	copyOutlasts = exempt("copy-outlasts", "guarantees.md", "A relay's copy that comes later than that may run again, and the relay warns.")
 	// An event that was published after a backup may be published again after the restore.
 	restoreRepeats = exempt("restore-repeats", "guarantees.md", "a handler that runs again after a restore publishes its messages again, with the same IDs.")
+	// A request may repeat its payment, and so may a consumer that can't check. Such a consumer's message may pass lost ones.
+	untilItIsKnown = exempt("until-it-is-known", "guarantees.md",
+		"What runs before a loss is proven or declared is not held: it overtakes the lost work, and a payment has only its provider key to protect it.")
 	// A message has lost its turn at the consumer whose dead letter it was.
 	lettersArePassed = exempt("letters-are-passed", "guarantees.md", "Without `HoldKey`, later messages overtake a dead letter")
 	// With HoldKey, that holds for two classes of letters.

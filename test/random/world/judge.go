@@ -66,7 +66,7 @@ func (w *world) judge(isDeployed bool) []fault {
 	}
 	for _, one := range w.bank.statement() {
 		a.moved[one.String()]++
-		a.expect(a.moved[one.String()] != 2, doubled, "the bank makes a "+one.kind+" twice", one.id)
+		a.expect(a.moved[one.String()] != 2 || a.used.lets(untilItIsKnown, a.ledger.is(unwarned, one.String())), doubled, "the bank makes a "+one.kind+" twice", one.id)
 	}
 	for _, one := range w.ledger.intents {
 		if one.Has("split") {
@@ -168,7 +168,9 @@ func (a *audit) checkReader(name string) {
 				a.expect(a.ledger.work[shop.number].reused[line] || isGone(one) || isGone(later), vanished, "in "+name+", a reused key makes no letter", line)
 			}
 			passes := first(later.of) > i && later.of.account() == one.of.account() && place(later) >= 0 && place(later) < place(one)
-			a.expect(!passes || a.mayBePassed(name, one), reordered, "in "+name+", a message passes an earlier one of its key", lineOf(name, later.of.Name))
+			passing := lineOf(name, later.of.Name)
+			passes = passes && !a.mayBePassed(name, one) && !a.used.lets(untilItIsKnown, a.ledger.is(unwarned, passing))
+			a.expect(!passes, reordered, "in "+name+", a message passes an earlier one of its key", passing)
 		}
 	}
 }

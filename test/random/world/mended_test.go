@@ -91,4 +91,5 @@ var mendedStories = []string{
 	"open mall paying payments-apart; rekey billing; send o1; restore shop; sleep 960h",
 	"open mall paying fed; restore payments; sleep 240h; attend all; away payments; send o4",
 	"open mall paypal; restore shop; wait 20m; checkout c3 flaky split; backup shop; backup shop; sleep 960h",
+	"open mall manual; send o1 unreadable; checkout c1 transfer failing; promote payments",
 }

@@ -115,6 +115,7 @@ func (w *world) runUnannounced(s step, db *database, backup time.Time) {
 	if s.Has("failover") {
 		w.site.Promote(db.number)
 	}
+	lines, movements := len(w.site.Books(db.number)), len(w.bank.statement())
 	if refusal := w.tryLaunch(db); refusal == nil {
 		db.stopped = false
 		w.pass(20 * time.Second)
@@ -126,6 +127,19 @@ func (w *world) runUnannounced(s step, db *database, backup time.Time) {
 	loops := slices.DeleteFunc(w.readers(w.program), func(r reader) bool { return w.homes[r.service] != db || !w.readsItself(r) })
 	if !state.Open || len(loops) > 0 {
 		w.stop(s)
+	}
+	readsItself := func(effect string) bool {
+		return slices.ContainsFunc(loops, func(r reader) bool { return r.name == effect })
+	}
+	for _, line := range w.books(db)[lines:len(w.site.Books(db.number))] {
+		if effect, _, _ := strings.Cut(line, " "); readsItself(effect) {
+			w.ledger.mark(unwarned, line)
+		}
+	}
+	for _, one := range w.bank.statement()[movements:] {
+		if verb := w.ledger.intent(one.id).Verb; !state.Proven && (verb == "buy" || verb == "send" && readsItself("paying")) {
+			w.ledger.mark(unwarned, one.String())
+		}
 	}
 	if !state.Open {
 		w.operatorAt(db, nil).do(repair.BeginRestore{Backup: map[bool]time.Time{true: backup}[state.Sign == ""]})
