@@ -48,6 +48,8 @@ type RestoreLeft struct {
 	// Unwatched are the consumers of messages for which no service asks a broker, as in a loop. Nobody rewinds them, or sees their replay.
 	// Observing are those of them that skip no duplicate. Unrewound are those of Replaying that run in a release which does not rewind.
 	Unwatched, Observing, Unrewound []string
+	// Unchecked are those that have not read again what a failover has lost.
+	Unchecked []string
 	// FirstMinute is for how long new payments are still held.
 	FirstMinute time.Duration
 	// Holding are the consumers with records whose outcome is unknown, and Unbooked those where all of these are known to be paid.
@@ -59,6 +61,7 @@ type RestoreLeft struct {
 // RestoreLeft needs Whole, Reports, Restore, Standings and Unbooked.
 func (f Facts) RestoreLeft() (left RestoreLeft) {
 	left.Sign, left.Unrewound = f.Restore.Sign, slices.Sorted(maps.Keys(f.unreplayed))
+	left.Unchecked = f.backup.Unchecked(f.Whole.Now)
 	left.FirstMinute = max(f.Restore.Until.Add(age.Skew).Sub(f.Whole.Now), 0)
 	for _, name := range slices.Sorted(maps.Keys(f.Standings)) {
 		switch fact := f.Standings[name]; {
@@ -95,6 +98,9 @@ func (f Facts) RestoreLeft() (left RestoreLeft) {
 func (l RestoreLeft) String() string {
 	if l.Sign != "" {
 		return "the database seems to have gone back once more, so stop the services, and begin again"
+	}
+	if len(l.Unchecked) > 0 {
+		return "what the failover has lost is not replayed for " + quoted(l.Unchecked) + ", so stop the services, and begin again"
 	}
 	known, now, step := "the replay is over, so ", "now ", "end it once clients have stopped retrying"
 	switch {

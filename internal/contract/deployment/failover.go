@@ -110,7 +110,9 @@ func (r *Deployment) checkFailover(ctx context.Context, all contracts, connectio
 	for _, one := range r.Consumers {
 		place, isKnown := noted.Places[one.Name]
 		switch otherKeys := all.of(one.Name).OtherKeysUntil(one.Terms, noted.For); {
-		case !isKnown, place.Topic != "" && place.Topic != one.Terms.Topic:
+		case !isKnown:
+			err = errors.Join(err, r.checkNewcomer(ctx, log, one, noted.For))
+		case place.Topic != "" && place.Topic != one.Terms.Topic:
 		case place.Rewound:
 			r.expectAcked(one, noted.For, place)
 		case log == nil, !isOutside, place.To.Offsets == nil, one.Observes, one.SharesGroup, !otherKeys.IsZero() && !otherKeys.Before(place.To.Time):
@@ -139,6 +141,19 @@ func (r *Deployment) checkFailover(ctx context.Context, all contracts, connectio
 		r.LookSoon()
 	}
 	return err
+}
+
+// checkNewcomer is for a consumer that the replica does not know. If its group has read before, its first start may have been lost.
+func (r *Deployment) checkNewcomer(ctx context.Context, log horizon.Log, c *Consumer, noticed time.Time) error {
+	if log == nil {
+		return nil
+	}
+	asking, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	if _, err := log.Position(asking, c.Terms.Group, c.Terms.Topic, time.Time{}); errors.Is(err, horizon.ErrHasPosition) {
+		return r.leaveUnchecked(ctx, c, noticed, errors.New("its group has a position, and the database does not know it"))
+	}
+	return r.changePlace(ctx, c, noticed, func(place *backup.Place) { place.Rewound = true })
 }
 
 // leaveUnchecked tells operators that a consumer can't know what a failover has lost.

@@ -151,6 +151,9 @@ func (r *Deployment) decideOutset(ctx context.Context, all contracts, d *Consume
 	keeper := r.Store.Contracts
 	_, observed := all.observers[d.Name]
 	hasRun := stored != nil || observed || all.of(d.Name).Last() != nil || all.of(d.Name).IsSigned()
+	// A service that has run on the backup before the restore was begun may have taken the group of a lost first start for an older one.
+	isMisled := stored != nil && stored.From.IsZero() && r.replay.isOpen && !r.replay.from.IsZero() && stored.Decided.After(r.replay.from) && !d.SharesGroup
+	hasRun = hasRun && !isMisled
 	switch {
 	case asked.Setting() == "":
 		return nil
@@ -191,7 +194,11 @@ func (r *Deployment) decideOutset(ctx context.Context, all contracts, d *Consume
 	if err != nil {
 		return err
 	}
-	if err := outsetOf(d.Name).Save(ctx, keeper, *made, 0); err != nil {
+	var revision int64
+	if isMisled {
+		_, revision, _ = outsetOf(d.Name).Find(all.records) // it has been decoded
+	}
+	if err := outsetOf(d.Name).Save(ctx, keeper, *made, revision); err != nil {
 		return err
 	}
 	if all.outsets[d.Name] = made; keeps {

@@ -78,13 +78,14 @@ func Look(ctx context.Context, st *roles.Store) (Backup, error) {
 		return found, err
 	}
 	noted, _, err := Record.Read(ctx, st.Contracts)
-	switch found.Sure = state.Shows(ctx, st); {
-	case state.Sign != "" && !noted.At.IsZero():
+	if state.Sign != "" && !noted.At.IsZero() {
 		return noted, err
-	case state.Open && noted.For.Equal(state.Until):
-		found.continues(noted)
-	case !found.Sure && len(noted.Unchecked(found.At)) > 0:
+	}
+	if found.Sure = state.Shows(ctx, st); !found.Sure && len(noted.Unchecked(found.At)) > 0 {
 		found.Before(noted.Alive)
+	}
+	if state.Open && noted.For.Equal(state.Until) {
+		found.continues(noted)
 	}
 	return found, err
 }

@@ -67,7 +67,8 @@ func (b Backup) HasLost(state whole.State) bool {
 	return b.Timeline != "" && state.Open && b.For.Equal(state.Until)
 }
 
-// Unchecked returns the consumers that could not read their last messages again after a recent failover.
+// Unchecked returns the consumers that could not read their last messages again after a failover that is recent, or has lost writes.
 func (b Backup) Unchecked(now time.Time) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(b.Places)), func(name string) bool { return !b.Places[name].Unchecked || now.Sub(b.For) > reportedFor })
+	isOver := now.Sub(b.For) > reportedFor && !b.Sure
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(b.Places)), func(name string) bool { return !b.Places[name].Unchecked || isOver })
 }

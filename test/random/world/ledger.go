@@ -52,7 +52,7 @@ const (
 	doubted              // the line's payment has met a fault of the bank, its process or its database
 	rejected             // the intent was refused by the depot or the bank, or canceled
 	refused              // the broker has refused an event of the intent for a lasting cause
-	unwarned             // the line or the movement was made on a database that had gone back, before anybody knew
+	unwarned             // the message was read, or the movement made, on a database that had gone back, before anybody knew
 )
 
 type marked struct {

@@ -92,4 +92,8 @@ var mendedStories = []string{
 	"open mall paying fed; restore payments; sleep 240h; attend all; away payments; send o4",
 	"open mall paypal; restore shop; wait 20m; checkout c3 flaky split; backup shop; backup shop; sleep 960h",
 	"open mall manual; send o1 unreadable; checkout c1 transfer failing; promote payments",
+	"send o1; add mailer; restore shop failover",
+	"send o1; add mailer; restore payments undeclared",
+	"wait 1m; backup shop; add mailer; send o2; restore shop failover",
+	"open mall paying reminders; rekey billing; backup depot; send o2; restore shop failover",
 }

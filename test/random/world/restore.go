@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/repair"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/test/random/world/site"
 )
@@ -115,34 +115,37 @@ func (w *world) runUnannounced(s step, db *database, backup time.Time) {
 	if s.Has("failover") {
 		w.site.Promote(db.number)
 	}
-	lines, movements := len(w.site.Books(db.number)), len(w.bank.statement())
+	unread, movements := w.unread(), len(w.bank.statement())
 	if refusal := w.tryLaunch(db); refusal == nil {
 		db.stopped = false
 		w.pass(20 * time.Second)
 	} else if !strings.Contains(refusal.Error(), "Rebuilds: the group has a position") { // the database has lost where that has begun
 		w.faults = append(w.faults, fault{vanished, "a harmless deployment is refused", refusal.Error()})
 	}
-	state, err := whole.Load(context.Background(), w.site.Store(db.number))
-	check(err)
+	var facts triage.Facts
+	check(facts.FindRestore(context.Background(), w.site.Store(db.number)))
+	state, unchecked := facts.Restore, facts.RestoreLeft().Unchecked
 	loops := slices.DeleteFunc(w.readers(w.program), func(r reader) bool { return w.homes[r.service] != db || !w.readsItself(r) })
-	if !state.Open || len(loops) > 0 {
-		w.stop(s)
+	isUnwarned := func(name string) bool {
+		return !state.Open || slices.Contains(unchecked, name) || slices.ContainsFunc(loops, func(r reader) bool { return r.name == name })
 	}
-	readsItself := func(effect string) bool {
-		return slices.ContainsFunc(loops, func(r reader) bool { return r.name == effect })
-	}
-	for _, line := range w.books(db)[lines:len(w.site.Books(db.number))] {
-		if effect, _, _ := strings.Cut(line, " "); readsItself(effect) {
-			w.ledger.mark(unwarned, line)
+	for r, messages := range unread {
+		for _, one := range messages {
+			if w.homes[r.service] == db && isUnwarned(r.name) {
+				w.ledger.mark(unwarned, lineOf(r.name, idIn(one.Payload)))
+			}
 		}
 	}
 	for _, one := range w.bank.statement()[movements:] {
-		if verb := w.ledger.intent(one.id).Verb; !state.Proven && (verb == "buy" || verb == "send" && readsItself("paying")) {
+		if verb := w.ledger.intent(one.id).Verb; !state.Proven && (verb == "buy" || verb == "send" && isUnwarned("paying")) {
 			w.ledger.mark(unwarned, one.String())
 		}
 	}
-	if !state.Open {
-		w.operatorAt(db, nil).do(repair.BeginRestore{Backup: map[bool]time.Time{true: backup}[state.Sign == ""]})
+	if !state.Open || len(loops)+len(unchecked) > 0 {
+		w.stop(s)
+	}
+	if !state.Open || len(unchecked) > 0 {
+		w.operatorAt(db, nil).do(repair.BeginRestore{Backup: map[bool]time.Time{true: backup}[state.Sign == "" && !state.Open]})
 	}
 	for _, r := range loops {
 		w.site.Rewind(r.name, r.topic, time.Time{})
