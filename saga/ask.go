@@ -31,7 +31,14 @@ func (e *effort) askSource(ctx context.Context, deadline time.Time) outcome {
 	}
 	asking, cancel := context.WithTimeout(ctx, min(DefaultTimeout, e.config.Lease/2))
 	defer cancel()
-	data, happened, err := own.ask(asking, e.found.Data)
+	data, happened, err := func() (_ []byte, _ bool, err error) {
+		defer func() {
+			if fault := recover(); fault != nil { // its text may hold data
+				err = fmt.Errorf("it has panicked with a %T", fault)
+			}
+		}()
+		return own.ask(asking, e.found.Data)
+	}()
 	switch late := time.Since(deadline); {
 	case err == nil && happened:
 		return outcome{what: succeeded, data: data, note: noteAsked}

@@ -79,7 +79,7 @@ var (
 	ErrLeaseLost = dedup.ErrLeaseLost
 	// ErrRestored means that the outbox was copied into another cluster, where its transaction
 	// numbers mean nothing.
-	ErrRestored = errors.New("outbox was restored into another cluster: its transaction numbers mean nothing here; look at it, then reset it")
+	ErrRestored = errors.New("outbox was restored into another cluster: its transaction numbers mean nothing here; look at it, then reset it, as `oncebox restore begin` does")
 )
 
 // RelayID identifies a relay while it runs.

@@ -226,7 +226,7 @@ func (c *Core) wasDropped(ctx context.Context, d *delivery, letter store.DeadLet
 	var sent time.Time
 	if due := d.due(); due != nil {
 		sent = due.At
-	} else if d.origin != nil && d.origin.Place != (feedback.Place{}) {
+	} else if d.origin != nil && (d.origin.Place != (feedback.Place{}) || c.recheckOf(d) != nil) {
 		sent = d.origin.Stamp
 	}
 	if sent.Unix() <= 0 || c.roles.Drops == nil {

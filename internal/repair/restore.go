@@ -52,10 +52,9 @@ func (a BeginRestore) Plan(ctx context.Context, st *roles.Store) (begun RestoreB
 	if err != nil {
 		return begun, err
 	}
-	if begun.Backup, err = backup.Look(ctx, st); err != nil {
+	if begun.Backup, err = backup.Look(ctx, st, a.Backup); err != nil {
 		return begun, err
 	}
-	begun.Backup.Before(a.Backup)
 	state, err := whole.Load(ctx, st)
 	if err != nil {
 		return begun, err

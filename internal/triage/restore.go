@@ -100,7 +100,7 @@ func (l RestoreLeft) String() string {
 		return "the database seems to have gone back once more, so stop the services, and begin again"
 	}
 	if len(l.Unchecked) > 0 {
-		return "what the failover has lost is not replayed for " + quoted(l.Unchecked) + ", so stop the services, and begin again"
+		return "what a failover may have lost is not replayed for " + quoted(l.Unchecked) + ", so stop the services, and begin again"
 	}
 	known, now, step := "the replay is over, so ", "now ", "end it once clients have stopped retrying"
 	switch {

@@ -86,8 +86,10 @@ func TestAsk_LetsNoLateDepositPassForTheRest(t *testing.T) {
 func TestAsk_IsRepeatedUntilTheSourceKnows(t *testing.T) {
 	var asked atomic.Int32
 	m := startAsking(t, func(_ context.Context, p *purchase) (bool, error) {
-		if p.Shelf = "not kept"; asked.Add(1) < 3 {
+		if p.Shelf = "not kept"; asked.Add(1) == 1 {
 			return true, errors.New("the source is down")
+		} else if asked.Load() == 2 {
+			panic("its client has a bug")
 		}
 		return false, nil
 	})

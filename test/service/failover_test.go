@@ -231,3 +231,27 @@ func TestFailover_IsReportedWhereNobodyCanCheckIt(t *testing.T) {
 	require.NoError(t, s.stop())
 	require.NotContains(t, r.deploy().needs(), triage.GoneBack)
 }
+
+func TestFailover_DuringARestoreAsksToBeginAgainWhichReplaysWhatItHasLost(t *testing.T) {
+	r := replicate(t, brokers["NATS"](t))
+	s := r.deploy()
+	begin := func() {
+		require.NoError(t, s.stop())
+		_, err := repair.BeginRestore{Order: asAnn}.Do(t.Context(), roles.Of(s.Store()))
+		require.NoError(t, err)
+		s = r.deploy()
+	}
+	begin()
+	replica := r.lags(s)
+	s = r.deploy()
+	r.sell(20)
+	r.awaitFinished(s)
+	r.promote(replica)
+	r.until("the operator is told", func() bool {
+		return strings.Contains(s.needs()[triage.OpenRestore], "stop the services, and begin again")
+	})
+	begin()
+	r.awaitFinished(s)
+	r.requireOnce()
+	require.NotContains(t, s.needs(), triage.FailedOver)
+}

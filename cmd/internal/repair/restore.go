@@ -145,8 +145,8 @@ func nextInRestore(s *cli.Session, ended repair.RestoreEnded) string {
 	case len(left.Replaying) > 0:
 		return ""
 	case len(left.Holding) > 0:
-		next := repair.Reconcile{Provider: "NAME", Finish: true, Since: ended.SinceBackup, Release: left.Holding}
-		return ": " + s.Here(repair.Line(next)) + ` --export FILE --until TIME --why "restored"`
+		next := repair.Reconcile{Provider: "NAME", Finish: true, Since: ended.SinceBackup, Release: []string{"CONSUMERS"}}
+		return ". Release only a consumer whose every outside effect is in the export, and decide the records of the others one by one: " + s.Here(repair.Line(next)) + ` --export FILE --until TIME --why "restored"`
 	case len(left.Unbooked) > 0:
 		return ": " + s.Here(repair.Line(repair.ListRecords{}))
 	}

@@ -33,7 +33,7 @@ type Backup struct {
 	// For is the Until of the restore for which the places are to be used. It is zero while that is only suspected.
 	For    time.Time        `json:"for,omitzero"`
 	Places map[string]Place `json:"places,omitempty"`
-	// Timeline is set if the places are for a failover, which was noticed at For. Alive then stands for At until a loss is proven.
+	// Timeline is set if the places are for a failover, which was noticed at For. Alive is the last sign of life before a failover.
 	Timeline string    `json:"timeline,omitempty"`
 	Alive    time.Time `json:"alive,omitzero"`
 }
@@ -67,8 +67,8 @@ const (
 )
 
 // Look returns what is to be noted for a restore that begins now. A place or a time that was noted earlier stays, if services have run
-// on the restored store since.
-func Look(ctx context.Context, st *roles.Store) (Backup, error) {
+// on the restored store since. taken is when an operator says that the backup was taken, or zero.
+func Look(ctx context.Context, st *roles.Store, taken time.Time) (Backup, error) {
 	found, err := read(ctx, st)
 	if err != nil {
 		return found, err
@@ -79,13 +79,15 @@ func Look(ctx context.Context, st *roles.Store) (Backup, error) {
 	}
 	noted, _, err := Record.Read(ctx, st.Contracts)
 	if state.Sign != "" && !noted.At.IsZero() {
+		noted.before(taken)
 		return noted, err
 	}
 	if found.Sure = state.Shows(ctx, st); !found.Sure && len(noted.Unchecked(found.At)) > 0 {
-		found.Before(noted.Alive)
+		found.before(noted.Alive)
 	}
-	if state.Open && noted.For.Equal(state.Until) {
+	if found.before(taken); state.Open && noted.For.Equal(state.Until) {
 		found.continues(noted)
+		found.before(taken)
 	}
 	return found, err
 }
@@ -98,7 +100,13 @@ func (b *Backup) continues(earlier Backup) {
 
 func (b Backup) unfinished() map[string]Place {
 	places := maps.Clone(b.Places)
-	maps.DeleteFunc(places, func(_ string, one Place) bool { return one.Rewound })
+	for name, one := range places {
+		if one.Unchecked = false; one.Rewound {
+			delete(places, name)
+		} else {
+			places[name] = one
+		}
+	}
 	return places
 }
 
@@ -194,8 +202,8 @@ func (b *Backup) goBack(consumer string, to time.Time) {
 	}
 }
 
-// Before corrects a backup that was taken at an earlier time than it shows, as when services have run on it unnoticed.
-func (b *Backup) Before(at time.Time) {
+// before corrects a backup that was taken at an earlier time than it shows, as when services have run on it unnoticed.
+func (b *Backup) before(at time.Time) {
 	if b.Sure = b.Sure || !at.IsZero(); at.IsZero() || !b.At.IsZero() && !at.Before(b.At) {
 		return
 	}

@@ -38,11 +38,26 @@ func NoteFailover(ctx context.Context, st *roles.Store, running bool) error {
 			return nil
 		}
 		found, err := read(ctx, st)
+		if state.Open { // the places are in use
+			noted.leaveUnchecked(found.At)
+			return err
+		}
 		maps.Copy(found.Places, noted.unfinished())
 		*noted = Backup{Timeline: timeline, Alive: found.At, For: now.UTC(), Places: found.Places}.fitted()
 		return err
 	})
 	return note.UnlessUnprepared(err)
+}
+
+// leaveUnchecked is for a failover during a restore. It leaves the check to the operator, who is at work already.
+func (b *Backup) leaveUnchecked(alive time.Time) {
+	if b.Alive.IsZero() {
+		b.Alive = alive
+	}
+	for name, place := range b.Places {
+		place.Unchecked = true
+		b.Places[name] = place
+	}
 }
 
 // Lose begins a restore, since the failover that was noticed at a time has lost writes. It reports false if that is known already.
@@ -67,8 +82,8 @@ func (b Backup) HasLost(state whole.State) bool {
 	return b.Timeline != "" && state.Open && b.For.Equal(state.Until)
 }
 
-// Unchecked returns the consumers that could not read their last messages again after a failover that is recent, or has lost writes.
+// Unchecked returns the consumers that could not read their last messages again after a failover that is recent, has lost writes, or has come during a restore.
 func (b Backup) Unchecked(now time.Time) []string {
-	isOver := now.Sub(b.For) > reportedFor && !b.Sure
+	isOver := b.Timeline != "" && !b.Sure && now.Sub(b.For) > reportedFor
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(b.Places)), func(name string) bool { return !b.Places[name].Unchecked || isOver })
 }

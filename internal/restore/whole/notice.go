@@ -140,11 +140,11 @@ func Notice(ctx context.Context, st *roles.Store, now time.Time, ahead func(sinc
 func HasTimeline(home string) bool { return parseHome(home).timeline != "" }
 
 // NewTimeline returns that of a store which has failed over since anybody has vouched for it, or "". If no process has run meanwhile,
-// that may be the sign of a restore instead. Then, and during a restore, it is left to the operator.
+// that may be the sign of a restore instead. Then it is left to the operator.
 func (s State) NewTimeline(ctx context.Context, st *roles.Store, running bool) string {
 	now := HomeOf(ctx, st)
 	was, is := parseHome(s.Home+" "+s.Server), parseHome(now)
-	if s.Open || s.Sign != "" || !was.isIn(is) || was.timeline == "" || was.timeline == is.timeline || !running && s.signIn(ctx, st, now) != "" {
+	if s.Sign != "" || !was.isIn(is) || was.timeline == "" || was.timeline == is.timeline || !running && s.signIn(ctx, st, now) != "" {
 		return ""
 	}
 	return is.timeline
