@@ -36,7 +36,7 @@ const (
 // Invariant: these texts are stored, so they never change.
 const (
 	noteBegan  = "answered for the run that a restore has lost, which began as "
-	noteUndone = "the run that a restore has lost has turned back, and has undone "
+	noteUndone = letter.UndoneByLostRun
 )
 
 // lostRun is zero for an instance that no restore concerns.

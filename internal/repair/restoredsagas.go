@@ -124,10 +124,6 @@ func (a DecideRestoredSagas) settledSagas(ctx context.Context, st *roles.Store, 
 	if err != nil || len(all) == 0 {
 		return all, err
 	}
-	versions := make(map[dedup.ClaimID]int64)
-	for _, one := range all {
-		versions[one.ID] = one.Version
-	}
 	isAwaiting := slices.ContainsFunc(all, func(one store.Saga) bool { return one.Awaiting })
 	for end := time.Now().Add(releasedWithin); ; deadline.Sleep(ctx, time.Second) {
 		err := a.inEach(ctx, st, func(in *roles.Store) error {
@@ -146,9 +142,25 @@ func (a DecideRestoredSagas) settledSagas(ctx context.Context, st *roles.Store, 
 			return nil, err
 		}
 	}
-	deadline.Sleep(ctx, answerWithin)
-	all, err = triage.ParkedByRestore(ctx, st)
-	return slices.DeleteFunc(all, func(one store.Saga) bool { return versions[one.ID] != one.Version }), err
+	return standingStill(ctx, st)
+}
+
+// standingStill returns the instances that a restore has parked, and that have not moved for a while. Some are parked only after its
+// end, so it waits again for those, a few times.
+func standingStill(ctx context.Context, st *roles.Store) ([]store.Saga, error) {
+	const mostWaits = 4
+	versions := make(map[dedup.ClaimID]int64)
+	hasMoved := func(one store.Saga) bool { return versions[one.ID] != one.Version }
+	for waits := 0; ; waits++ {
+		all, err := triage.ParkedByRestore(ctx, st)
+		if err != nil || waits == mostWaits || !slices.ContainsFunc(all, hasMoved) {
+			return slices.DeleteFunc(all, hasMoved), err
+		}
+		for _, one := range all {
+			versions[one.ID] = one.Version
+		}
+		deadline.Sleep(ctx, answerWithin)
+	}
 }
 
 // gatherForSagas returns the facts of a store. Their Standings also have the consumers whose broker gives none, as behind a loop.

@@ -22,6 +22,8 @@ type Undoing struct {
 	Undone, Pending []string
 	// Kept are the steps that have taken an event, and have no compensation.
 	Kept []string
+	// ByLostRun means that it has turned back in what a restore has lost, perhaps from a later step.
+	ByLostRun bool
 }
 
 // mostEntries is the largest page of [store.Sagas].SagaLog.
@@ -46,7 +48,7 @@ func UndoingOf(ctx context.Context, st *roles.Store, one store.StoredLetter) (u 
 	rules, err := rulesOf(ctx, st.Sagas, found)
 	u.Instance, u.Status = found.ID, found.Status
 	for _, entry := range log {
-		switch {
+		switch u.ByLostRun = u.ByLostRun || strings.HasPrefix(entry.Reason, letter.UndoneByLostRun); {
 		case entry.Event != "succeeded" && entry.Event != "marked_done":
 		case entry.Undoing:
 			u.Undone = append(u.Undone, entry.Step)
@@ -102,6 +104,9 @@ func (u Undoing) String() string {
 	text := "Its saga is " + string(u.Status) + ", and has undone " + cmp.Or(StepList(u.Undone), "nothing") + "."
 	if pending := StepList(u.Pending); pending != "" {
 		text += " It will undo " + pending + "."
+	}
+	if u.ByLostRun {
+		text += " Its later steps were undone in what a restore has lost."
 	}
 	if slices.Contains(u.Undone, rolledBack) {
 		text += " Its RolledBack has run."

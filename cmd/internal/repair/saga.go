@@ -372,6 +372,9 @@ func decideCommand(verb sagaVerb) *cobra.Command {
 			view := sagaMove{one.Instance.String(), viewOfState(one.From), viewOfState(one.To)}
 			views, rows = append(views, view), append(rows, []any{view.Instance, view.From, view.To})
 		}
+		if restored && !o.Dry {
+			defer noteRestoredSagas(ctx, s)
+		}
 		return errors.Join(s.Print(views, rows), refused)
 	})
 }

@@ -156,3 +156,8 @@ func WithoutStep(reason string) string {
 	first, _, _ := strings.Cut(head, "\n")
 	return strings.TrimSpace(first + "\n" + reason[len(head):])
 }
+
+// UndoneByLostRun begins an entry of a saga's log, and is followed by a step.
+//
+// Invariant: the text is stored, so it never changes.
+const UndoneByLostRun = "the run that a restore has lost has turned back, and has undone "
