@@ -77,9 +77,9 @@ func dropLettersCommand() *cobra.Command {
 // chosenLetters parses the named letters, and requires either these or a selection.
 func chosenLetters(which triage.Selection, named []string) (repair.Letters, error) {
 	chosen := repair.Letters{Selection: which}
-	switch selected := which.Consumer != "" || which.Class != "" || which.Topic != "" || which.Cause != "" || which.Holding; {
+	switch selected := which.Consumer != "" || which.Class != "" || which.Topic != "" || which.Cause != "" || which.Holding || which.Undone; {
 	case selected == (len(named) > 0):
-		return chosen, cli.WrongUse("name letters, or select them with --consumer, --class, --topic, --cause or --holding")
+		return chosen, cli.WrongUse("name letters, or select them with --consumer, --class, --topic, --cause, --holding or --undone")
 	case !selected && !which.Since.IsZero():
 		return chosen, cli.WrongUse("--since cannot be combined with letter ids")
 	}
