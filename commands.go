@@ -231,7 +231,7 @@ func (w *wired) receiveCommand(msg *message.Message) error {
 func (w *wired) forEngine(runs bool) engine.Service {
 	of := w.contract
 	service := engine.Service{Runs: runs, Loop: of.BehindLoop, Book: w.booker(), Gate: of.Gate, Lineage: &of.Lineage, WasDropped: of.WasDropped, Skips: &of.Skips, OtherKeys: &of.OtherKeys, Newest: &of.Newest}
-	service.Recheck = &of.Recheck
+	service.Recheck, service.HasMoved = &of.Recheck, of.HasMoved
 	if w.takes() == events {
 		service.Failure = w.lateness
 	}

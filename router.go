@@ -126,7 +126,7 @@ func (s subscription) Subscribe(ctx context.Context, topic string) (<-chan *mess
 	if !told.Observes && !s.in.onDemand && !s.of.contract.BehindLoop {
 		told.CanUseStore, told.Logger = engine.CoreOf(s.by).CanUseStore, s.of.contract.Logger
 		if _, rewinds := s.in.broker.(whole.Positioned); rewinds {
-			told.Rewinding, told.HasMoved = s.of.contract.Rewinding, func(ctx context.Context) bool { return s.in.contracts.HasMoved(ctx, s.in.contracts.Apart) }
+			told.Rewinding, told.HasMoved = s.of.contract.Rewinding, s.of.contract.HasMoved
 		}
 	}
 	ctx = feedback.WithSubscription(ctx, told)

@@ -407,6 +407,7 @@ func (c *Core) putAllAside(ctx context.Context, all []*delivery) error {
 	messages := make([]store.Deferred, len(all))
 	for i, d := range all {
 		messages[i] = c.deferredAs(d, feedback.Envelope{ID: d.message.ID, Metadata: d.message.StoredMetadata(), Payload: d.message.Payload})
+		c.keepAge(d, &messages[i])
 	}
 	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()

@@ -169,6 +169,8 @@ type Service struct {
 	Newest *time.Time
 	// Recheck points to nil until the consumer has been rewound for a failover.
 	Recheck *atomic.Pointer[feedback.Recheck]
+	// HasMoved is nil, or asks the store whether it has failed over without the service having noticed.
+	HasMoved func(context.Context) bool
 	// Failure is nil, or returns why a copy of a failed message would fail again, if that is known.
 	Failure func(ctx context.Context, message feedback.Envelope) error
 }

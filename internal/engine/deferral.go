@@ -314,9 +314,7 @@ func (c *Core) putAside(ctx context.Context, d *delivery, message store.Deferred
 		c.LogFault(ctx, slog.LevelWarn, "too many messages are deferred: further ones stay with the broker, and may hold others up", facts...)
 		return errDeferLimit
 	}
-	if message.Stamp.IsZero() && c.restores.Known().Open { // without its age, a new message would pass for a lost one
-		message.Stamp = d.stamp
-	}
+	c.keepAge(d, &message)
 	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
 	err := d.deferral.retrier.Defer(recording, message, delay)
@@ -324,6 +322,14 @@ func (c *Core) putAside(ctx context.Context, d *delivery, message store.Deferred
 		d.origin.PutAside.Store(true)
 	}
 	return err
+}
+
+// keepAge lets a deferred message keep its timestamp around a restore. Without it, a new one would pass for a lost one while that is
+// open, and a lost one for new afterwards.
+func (c *Core) keepAge(d *delivery, message *store.Deferred) {
+	if state := c.restores.Known(); message.Stamp.IsZero() && state.Concerns(c.cutoffs(state).Caused(d.times(context.Background()))) {
+		message.Stamp = d.stamp
+	}
 }
 
 // deferBehind ends a delivery that is behind deferred messages of its key. stamp is zero if its claim is known not to

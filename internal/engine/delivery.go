@@ -59,8 +59,8 @@ type delivery struct {
 	verdict dedup.Verdict
 	// isNew means that the claim was free.
 	isNew bool
-	// wasKeyless means that the message has been a dead letter without a claim. It is looked up only after a failover.
-	wasKeyless bool
+	// wasKept means that the store has had the message without a claim. It is looked up only after a failover.
+	wasKept bool
 	// heldByOther means that the record has a fingerprint that is not this handler's.
 	heldByOther bool
 	// turn is why the handler does not run although the claim is free.

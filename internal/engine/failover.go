@@ -22,7 +22,7 @@ func (c *Core) recheckOf(d *delivery) *feedback.Recheck {
 		return nil
 	}
 	check := c.service.Recheck.Load()
-	if check == nil || check.Declared.Load() || d.wasKeyless || d.isCall() || d.due() != nil || d.message.isRedriven() || d.stamp.Sub(check.Noticed) > time.Hour {
+	if check == nil || check.Declared.Load() || d.wasKept || d.isCall() || d.due() != nil || d.message.isRedriven() || d.stamp.Sub(check.Noticed) > time.Hour {
 		return nil
 	}
 	partition, offset := "0", d.message.Metadata["nats_sequence"]
@@ -44,7 +44,7 @@ func (c *Transactional) anyLost(_ context.Context, b *batch, _ store.Batch) (boo
 // declareLoss begins the restore, and waits until all processes know of it: they take the sagas that the message starts.
 func (c *Transactional) declareLoss(ctx context.Context, d *delivery) (_ Outcome, ended bool) {
 	check := c.recheckOf(d)
-	if check == nil || c.findKeyless(ctx, d) {
+	if check == nil || c.findKept(ctx, d) {
 		return Outcome{}, false
 	}
 	err := c.declare(ctx, check)
@@ -58,21 +58,25 @@ func (c *Transactional) declareLoss(ctx context.Context, d *delivery) (_ Outcome
 	return Outcome{}, false
 }
 
-// findKeyless reports whether a message was acked as a dead letter without a claim, since its key could not be read then. It proves
-// no loss. If that can't be known, it counts as one.
-func (c *Core) findKeyless(ctx context.Context, d *delivery) bool {
-	if c.roles.Repairs == nil || c.roles.Auditing == nil {
-		return false
-	}
-	id := c.letterOf(d.message).ID()
+// findKept reports whether a message was acked without a claim: it was deferred, or became a dead letter since its key could not be read.
+// Then it proves no loss. If that can't be known, it counts as one.
+func (c *Core) findKept(ctx context.Context, d *delivery) bool {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
-	_, err := c.roles.Repairs.FindLetter(ctx, id)
-	if d.wasKeyless = err == nil; errors.Is(err, store.ErrNoLetter) {
-		trail, _ := c.roles.Auditing.Trail(ctx, store.TrailQuery{About: store.AboutLetter}, 1000)
-		d.wasKeyless = slices.ContainsFunc(trail, func(one store.TrailEntry) bool { return one.Letter == id })
+	if c.roles.DeferralReader != nil {
+		deferred, _ := c.roles.DeferralReader.FindDeferred(ctx, d.claim.ID)
+		d.wasKept = len(deferred) > 0
 	}
-	return d.wasKeyless
+	if d.wasKept || c.roles.Repairs == nil || c.roles.Auditing == nil {
+		return d.wasKept
+	}
+	id := c.letterOf(d.message).ID()
+	_, err := c.roles.Repairs.FindLetter(ctx, id)
+	if d.wasKept = err == nil; errors.Is(err, store.ErrNoLetter) {
+		trail, _ := c.roles.Auditing.Trail(ctx, store.TrailQuery{About: store.AboutLetter}, 1000)
+		d.wasKept = slices.ContainsFunc(trail, func(one store.TrailEntry) bool { return one.Letter == id })
+	}
+	return d.wasKept
 }
 
 // declare returns once this consumer knows of the restore.
@@ -88,12 +92,14 @@ func (c *Core) declare(ctx context.Context, check *feedback.Recheck) error {
 // declareLoss lets the restore hold the intent. If that fails, its outcome stays unknown.
 func (l *Leased) declareLoss(ctx context.Context, e *leasedDelivery, o *owned) (_ Outcome, ended bool) {
 	check := l.recheckOf(e.delivery)
-	if o == nil || !e.created || check == nil || l.findKeyless(ctx, e.delivery) {
+	if isNew := o != nil && e.created || e.turn.Behind; !isNew || check == nil || l.findKept(ctx, e.delivery) {
 		return Outcome{}, false
 	}
 	if err := l.declare(ctx, check); err != nil {
-		released := l.release(ctx, o, store.Release{Reason: "it was acked before a failover, which has lost its record"})
-		return l.unavailable(ctx, e, l.classOf(err), errors.Join(err, released)), true
+		if o != nil {
+			err = errors.Join(err, l.release(ctx, o, store.Release{Reason: "it was acked before a failover, which has lost its record"}))
+		}
+		return l.unavailable(ctx, e, l.classOf(err), err), true
 	}
 	check.Declared.Store(true)
 	return Outcome{}, false

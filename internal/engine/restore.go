@@ -91,7 +91,11 @@ func (l *Leased) endIfGoneBack(ctx context.Context, e *leasedDelivery, _ *owned)
 }
 
 // awaitsReplay reports whether a retry is from the backup, and may depend on what is still to be replayed. Later ones are part of the replay.
+// Retries are the first to run after a failover, so that of an outside effect asks for one.
 func (c *Core) awaitsReplay(due store.Due) bool {
+	if c.leased && c.service.HasMoved != nil && c.service.HasMoved(context.Background()) {
+		return true
+	}
 	state, _ := c.restores.Held(context.Background(), c.roles) // in an outage the delivery fails too
 	return state.IsSuspect() || state.Open && state.Doubts(due.At)
 }

@@ -45,19 +45,19 @@ func allStages() []stage {
 			when:  afterClaim,
 			holds: (*Transactional).expireForgotten,
 		},
-		{ // It is not the message's turn: earlier ones of its key are deferred, or a later version was applied.
-			when:   afterClaim,
-			holds:  (*Transactional).anyBehind,
-			single: (*Transactional).deferOne,
-			batch:  (*Transactional).deferAndGoOn,
-			leased: (*Leased).endIfOutOfTurn,
-		},
 		{ // The message was acked, and a failover has lost its claim.
 			when:   afterClaim,
 			holds:  (*Transactional).anyLost,
 			single: (*Transactional).declareLoss,
 			batch:  (*Transactional).redeliverSingly,
 			leased: (*Leased).declareLoss,
+		},
+		{ // It is not the message's turn: earlier ones of its key are deferred, or a later version was applied.
+			when:   afterClaim,
+			holds:  (*Transactional).anyBehind,
+			single: (*Transactional).deferOne,
+			batch:  (*Transactional).deferAndGoOn,
+			leased: (*Leased).endIfOutOfTurn,
 		},
 		{ // The message may have killed a process, so its run must be marked. A lease is such a mark; see awaitsSuspectLock.
 			when:   afterClaim,

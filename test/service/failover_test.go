@@ -2,6 +2,7 @@ package service_test
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"net"
@@ -10,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -18,6 +20,7 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/stored/parked"
@@ -39,6 +42,9 @@ type replicated struct {
 	producer *shop[pgx.Tx]
 	names    string
 	sent     int
+
+	// refuses makes the bank turn each transfer away, without an effect.
+	refuses atomic.Bool
 
 	mu        sync.Mutex // guards transfers
 	transfers map[string]int
@@ -73,6 +79,9 @@ func (r *replicated) deploy() *shop[pgx.Tx] {
 	s := open(r.bed, r.database(), r.config(r.on))
 	oncebox.Handle(s.Service, "billing"+r.names, "orders"+r.names, func(ctx context.Context, tx pgx.Tx, o OrderPlaced) error { return write(ctx, tx, "billed", o.OrderID) })
 	oncebox.HandleLeased(s.Service, "paying"+r.names, "orders"+r.names, consumer.Manual(), func(_ context.Context, o OrderPlaced) (int, error) {
+		if r.refuses.Load() {
+			return 0, dedup.NotNow(dedup.NoEffect(dedup.RetryAfter(errors.New("the bank is closed"), time.Second)))
+		}
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.transfers[o.OrderID]++
@@ -137,13 +146,17 @@ func onLogs(t *testing.T, test func(*testing.T, *replicated)) {
 }
 
 // lags returns a replica that lacks the last 20 of 25 orders.
-func (r *replicated) lags(s *shop[pgx.Tx]) *embedpg.Server {
+func (r *replicated) lags(s *shop[pgx.Tx]) *embedpg.Server { return r.lagsAfter(s, func() {}) }
+
+// lagsAfter is lags for a replica that also has what last does.
+func (r *replicated) lagsAfter(s *shop[pgx.Tx], last func()) *embedpg.Server {
 	replica := r.follower()
 	r.sell(5)
 	r.awaitFinished(s)
 	r.until("the consumers' places are stored", func() bool {
 		return len(r.column(`SELECT name FROM oncebox.consumer_contract WHERE name LIKE ' standing %' AND convert_from(terms, 'UTF8') LIKE '%"unread"%'`)) == 2
 	})
+	last()
 	require.NoError(r.t, s.stop()) // its sign of life is later than the replica's start
 	require.NoError(r.t, r.primary.Load().CatchUp(r.t.Context(), replica))
 	require.NoError(r.t, replica.CutOff(r.t.Context()))
@@ -254,4 +267,23 @@ func TestFailover_DuringARestoreAsksToBeginAgainWhichReplaysWhatItHasLost(t *tes
 	r.awaitFinished(s)
 	r.requireOnce()
 	require.NotContains(t, s.needs(), triage.FailedOver)
+}
+
+func TestFailover_HoldsARetryThatHasPaidInTheLostWrites(t *testing.T) {
+	r := replicate(t, brokers["NATS"](t))
+	replica := r.lagsAfter(r.deploy(), func() {
+		r.refuses.Store(true)
+		r.sell(1)
+		r.until("it is deferred", func() bool { return len(r.column(`SELECT '' FROM oncebox.inbox_deferred`)) == 1 })
+	})
+	r.refuses.Store(false)
+	s := r.deploy()
+	r.sell(20)
+	r.awaitFinished(s)
+	r.promote(replica)
+	r.until("the loss is known", func() bool { return s.needs()[triage.FailoverLoss] != "" })
+	_, err := repair.EndRestore{Order: asAnn}.Do(t.Context(), roles.Of(s.Store()))
+	require.NoError(t, err)
+	r.awaitFinished(s)
+	r.requireOnce()
 }

@@ -88,6 +88,7 @@ type Consumer struct {
 	// Rewinding and Recheck are for those too, after a failover. Rewinding is required.
 	Rewinding *feedback.Gate
 	Recheck   atomic.Pointer[feedback.Recheck]
+	watchedBy *Deployment // nil unless its store has timelines
 	// Intake is set by Begin, if timeouts wait for the consumer, and its broker is a queue that counts its messages.
 	Intake *feedback.Intake
 

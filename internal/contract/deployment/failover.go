@@ -42,13 +42,20 @@ var errMoved = errors.New("the store has another server, which is still to be ch
 func (r *Deployment) NoteServer(ctx context.Context) error {
 	if home := whole.HomeOf(ctx, r.Store); whole.HasTimeline(home) {
 		r.server.home.Store(&home)
+		for _, one := range r.Consumers {
+			one.watchedBy = r
+		}
 		return backup.NoteFailover(ctx, r.Store, false)
 	}
 	return nil
 }
 
 // HasMoved reports whether the store may have failed over, and this process has not dealt with that.
-func (r *Deployment) HasMoved(ctx context.Context, st *roles.Store) bool {
+func (c *Consumer) HasMoved(ctx context.Context) bool {
+	return c.watchedBy != nil && c.watchedBy.hasMoved(ctx, cmp.Or(c.watchedBy.Apart, c.watchedBy.Store))
+}
+
+func (r *Deployment) hasMoved(ctx context.Context, st *roles.Store) bool {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	_, rewinds := r.positions.broker.(whole.Positioned)

@@ -219,7 +219,7 @@ func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, 
 		}
 		return err
 	}
-	if why != starting && r.HasMoved(ctx, st) {
+	if why != starting && r.hasMoved(ctx, st) {
 		return errMoved
 	}
 	if why == starting && fact.At.IsZero() { // its group may be still to be placed

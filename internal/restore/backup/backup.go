@@ -128,13 +128,20 @@ func End(ctx context.Context, in store.Contracts) (left []string, err error) {
 // Unreplayed returns a loss for each consumer that has run since a restore, in a release that has not rewound it.
 func Unreplayed(ctx context.Context, st *roles.Store, facts standing.Facts) (map[string]standing.Loss, error) {
 	noted, _, err := Record.Read(ctx, st.Contracts)
+	places := noted.unfinished()
+	maps.DeleteFunc(places, func(name string, one Place) bool { return !one.Log || !facts[name].At.Before(noted.For) })
+	if err != nil || len(places) == 0 || noted.Timeline != "" || st.Watched == nil {
+		return nil, note.UnlessUnprepared(err)
+	}
+	overview, err := st.Watched.Overview(ctx) // release d158059e seldom renews its contract
 	losses := make(map[string]standing.Loss)
-	for name, place := range noted.unfinished() {
-		if fact := facts[name]; !noted.For.IsZero() && noted.Timeline == "" && place.Log && fact.At.Before(noted.For) && fact.Alive.After(noted.For) {
+	for name, place := range places {
+		hasReported := slices.ContainsFunc(overview.Consumers, func(one store.ConsumerState) bool { return one.Name == name && one.SeenAt.After(noted.For) })
+		if hasReported || facts[name].Alive.After(noted.For) {
 			losses[name] = standing.Loss{Since: noted.For, After: place.To.Time, Unreplayed: true}
 		}
 	}
-	return losses, note.UnlessUnprepared(err)
+	return losses, err
 }
 
 // Forget is for a consumer that an operator has rewound.
