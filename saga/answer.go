@@ -99,6 +99,11 @@ func (r *Runner) answer(ctx context.Context, msg *message.Message) error {
 	if undo, is := errors.AsType[*mustUndoError](err); is {
 		return r.undoLate(ctx, undo, in)
 	}
+	if errors.Is(err, store.ErrNoSaga) || errors.Is(err, ErrNotAwaited) {
+		if now, _ := r.restores.Read(ctx, r.roles); now.IsSuspect() { // it may be of a run that the store has lost
+			return fmt.Errorf("%w: %w", err, comesEarly(now.Noticed))
+		}
+	}
 	switch {
 	case !errors.Is(err, store.ErrNoSaga):
 	case replayed && (restored.Open || time.Since(restored.Ended) < time.Minute): // its cause may be replayed later, or be a retry that waits for the end

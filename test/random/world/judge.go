@@ -253,7 +253,8 @@ func (a *audit) checkPrices() {
 		for j, other := range a.ledger.prices {
 			if other.of.version > one.of.version && place(other) >= 0 {
 				a.expect(place(one) < place(other), reordered, "an older version follows a later one", one.of.Name)
-				isStale = isStale || j < i || place(one) < 0 && a.mayBePassed("pricing", one)
+				isStale = isStale || j < i || place(one) < 0 &&
+					(a.mayBePassed("pricing", one) || a.used.lets(untilItIsKnown, a.ledger.is(unwarned, lineOf("pricing", other.of.Name))))
 			}
 		}
 		if !isStale {

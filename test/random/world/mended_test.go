@@ -97,4 +97,5 @@ var mendedStories = []string{
 	"wait 1m; backup shop; add mailer; send o2; restore shop failover",
 	"open mall paying reminders; rekey billing; backup depot; send o2; restore shop failover",
 	"open mall paying; wait 1m; away bank; send o1 failing; send o2; send o3; promote shop; wait 1m",
+	"kill depot publishing; checkout c1; restore payments undeclared",
 }

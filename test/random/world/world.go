@@ -149,14 +149,17 @@ func (w *world) logger() *slog.Logger {
 func (w *world) pass(length time.Duration) {
 	began, end := time.Now(), time.After(length)
 	w.noteBreaks()
-	for look := time.Tick(time.Minute); ; {
+	for look, looked := time.Tick(time.Minute), began; ; {
 		select {
 		case <-w.deaths:
 			w.supervise()
-		case <-look:
+		case looked = <-look:
 			w.noteBreaks()
 			w.noteWait(time.Minute, false)
 		case <-end:
+			if time.Since(looked) >= time.Minute { // the look was due too
+				w.noteWait(time.Minute, false)
+			}
 			w.repeatCalls()
 			w.noteBreaks()
 			w.noteUptime(began)
