@@ -70,7 +70,9 @@ func (c *Core) findKept(ctx context.Context, d *delivery) bool {
 	if d.wasKept || c.roles.Repairs == nil || c.roles.Auditing == nil {
 		return d.wasKept
 	}
-	id := c.letterOf(d.message).ID()
+	letter := c.letterOf(d.message)
+	letter.Metadata = c.withFirstStamp(d, letter.Metadata)
+	id := letter.ID()
 	_, err := c.roles.Repairs.FindLetter(ctx, id)
 	if d.wasKept = err == nil; errors.Is(err, store.ErrNoLetter) {
 		trail, _ := c.roles.Auditing.Trail(ctx, store.TrailQuery{About: store.AboutLetter}, 1000)

@@ -14,6 +14,7 @@ import (
 	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/internal/restore/age"
 	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 )
@@ -91,13 +92,14 @@ func (l *Leased) endIfGoneBack(ctx context.Context, e *leasedDelivery, _ *owned)
 }
 
 // awaitsReplay reports whether a retry is from the backup, and may depend on what is still to be replayed. Later ones are part of the replay.
+// So is an answer to a saga, which the operator needs before deciding about its instance.
 // Retries are the first to run after a failover, so that of an outside effect asks for one.
 func (c *Core) awaitsReplay(due store.Due) bool {
 	if c.leased && c.service.HasMoved != nil && c.service.HasMoved(context.Background()) {
 		return true
 	}
 	state, _ := c.restores.Held(context.Background(), c.roles) // in an outage the delivery fails too
-	return state.IsSuspect() || state.Open && state.Doubts(due.At)
+	return state.IsSuspect() || state.Open && state.Doubts(due.At) && due.Metadata[address.Outcome] == ""
 }
 
 // withOldestOrigin is withOrigin for a whole batch, whose handler may start a saga for any of its messages.

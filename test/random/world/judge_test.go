@@ -17,6 +17,7 @@ import (
 var examples = map[*exemption]string{
 	copyOutlasts:        "open mall paying payments-apart; kill shop publishing; send o1; stop shop; sleep 960h; back all; send o2",
 	restoreRepeats:      "open mall reminders; send o1; wait 20m; restore shop; send o2",
+	untilItIsKnown:      "open mall loops; send o1 unreadable; kill shop; send o4; restore shop failover; send o5",
 	lettersArePassed:    "add mailer; send o1 broken; send o2",
 	keyHoldsNothing:     "open mall forever; deploy shop hold; send o1; stop shop; sleep 240h; sleep 960h; back all",
 	unhandledIsPassed:   "deploy shop hold; send o1 credit; send o2; fix all",

@@ -98,4 +98,6 @@ var mendedStories = []string{
 	"open mall paying reminders; rekey billing; backup depot; send o2; restore shop failover",
 	"open mall paying; wait 1m; away bank; send o1 failing; send o2; send o3; promote shop; wait 1m",
 	"kill depot publishing; checkout c1; restore payments undeclared",
+	"open mall depot-apart; checkout c1 transfer flaky; upset bank; retry r1; send o1 credit; fix all; restore shop undeclared; attend all unsure",
+	"open mall paying; rebuild billing; send o1; pause answering; send o4; send o5 unreadable; promote payments",
 }
