@@ -22,6 +22,8 @@ import (
 const (
 	// serverEvery is how often a process asks which server it has. spreadWithin lets all processes learn what one has found.
 	serverEvery, spreadWithin = 4 * time.Second, 7 * time.Second
+	// stopWithin lets the process's own subscriptions stop. One that missed the rewind would read on from its old position.
+	stopWithin = time.Second
 	// checkWithin is how long consumers get to prove a loss, before jobs, delayed messages, timeouts and retries go on.
 	checkWithin = 20 * time.Second
 	// watchfulFor is how long after a failover a process looks that often for a restore.
@@ -133,7 +135,7 @@ func (r *Deployment) checkFailover(ctx context.Context, all contracts, connectio
 	}
 	if len(able) > 0 { // the replica may not know all processes
 		err = errors.Join(err, whole.Check(ctx, r.Store.Contracts, spreadWithin+checkWithin))
-		deadline.Sleep(ctx, min(spreadWithin-r.StoreNow().Sub(noted.For), spreadWithin))
+		deadline.Sleep(ctx, min(max(spreadWithin-r.StoreNow().Sub(noted.For), stopWithin), spreadWithin))
 	}
 	for _, one := range able {
 		place, failed := r.rewind(ctx, log, one, replay{until: noted.For, isCheck: true})
