@@ -30,7 +30,6 @@ func (s *session) compare(ctx context.Context) error {
 		s.turn.Unlock()
 		s.sampling.Lock()
 		topics := slices.Collect(maps.Keys(s.sampled))
-		clear(s.sampled)
 		s.sampling.Unlock()
 		looking, cancel := context.WithTimeout(ctx, s.config.LeaseFor)
 		split, err := witness.Look(looking, alone, topics) // the session's other loops report a database that fails
@@ -41,6 +40,11 @@ func (s *session) compare(ctx context.Context) error {
 		}
 		if err == nil {
 			said = split
+		}
+		if err == nil && !alone { // otherwise they were not recorded
+			s.sampling.Lock()
+			maps.DeleteFunc(s.sampled, func(topic string, _ bool) bool { return slices.Contains(topics, topic) })
+			s.sampling.Unlock()
 		}
 		var next <-chan time.Time
 		if !alone || err != nil {

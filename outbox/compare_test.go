@@ -134,6 +134,25 @@ func TestRelay_ComparesTheRoutesOfTopicsThatArePublished(t *testing.T) {
 	b.eventually(func() bool { return first.warnings() == 1 && second.warnings() == 1 }, func() string { return "no warning" })
 }
 
+func TestRelay_ComparesTheRouteOfATopicThatItHasPublishedAlone(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		st, first := memory.New(), &placed{memorySink: newMemorySink(), Handle: destination.HandleOf(destination.Sink{
+			Name:  func(context.Context) destination.Broker { time.Sleep(3 * time.Second); return rabbit("a", "x") }, // it publishes meanwhile
+			Route: func(one store.Outgoing) string { return fmt.Sprint(one.Topic == "topic") },
+		})}
+		unit, _, err := st.Begin(t.Context(), store.Claim{ID: dedup.ClaimID{1}, Consumer: store.Consumer{Name: "billing", Retention: time.Hour}})
+		require.NoError(t, err)
+		require.NoError(t, st.Append(unit.Context(t.Context()), text("a", "1")))
+		require.NoError(t, unit.Commit(t.Context()))
+		first.run(t, st)
+		time.Sleep(time.Hour)
+		at(rabbit("a", "x"), func(store.Outgoing) string { return "false" }).run(t, st)
+		time.Sleep(time.Minute)
+		require.Equal(t, 1, first.warnings())
+	})
+}
+
 func TestRelay_ADeadRedrivenCopyDoesNotHoldItsKey(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -44,7 +44,11 @@ func (s *Store) take(asked store.Claim) (*unit, *store.Held) {
 // hold takes the claim if it is free. The store is locked.
 func (s *Store) hold(asked store.Claim, failed bool) (*claim, *store.Held) {
 	if found, taken := s.claims[asked.ID]; taken {
-		return nil, &store.Held{Record: found.record, Now: s.clock.now()}
+		held := &store.Held{Record: found.record, Now: s.clock.now()}
+		if held.Record.Status == dedup.Processing { // as in a database: its unit may roll back, so its fingerprint proves no reuse
+			held.Record.Fingerprint = dedup.Fingerprint{}
+		}
+		return nil, held
 	}
 	record := dedup.InFlight()
 	record.Fingerprint = asked.Fingerprint
