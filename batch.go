@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/conflict"
 	"github.com/oncebox/oncebox/internal/msgtype"
+	"github.com/oncebox/oncebox/internal/rehearsal"
 	"github.com/oncebox/oncebox/internal/roles"
 )
 
@@ -79,6 +80,9 @@ func ContextOf(ctx context.Context, i int) context.Context {
 	inside, _ := ctx.Value(scopeKey{}).(scope)
 	of := inside.batch
 	if of == nil {
+		if _, isTest := rehearsal.RecorderIn(ctx); isTest {
+			return ctx
+		}
 		of = new(batch)
 	}
 	if i < 0 || i >= len(of.messages) {

@@ -9,6 +9,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/internal/rebuild"
+	"github.com/oncebox/oncebox/internal/rehearsal"
 	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
@@ -17,7 +18,7 @@ import (
 // Publish stores a message in the transaction of ctx, and the relay publishes it if and only if that commits. ctx is
 // that of a handler, of a saga's local step, or of a write that was passed to consumer.Settle. Otherwise the error
 // wraps [store.ErrNoTx]; for a transaction of your own, see [Service.PublishTx]. In a handler of [HandleAll], pass
-// [ContextOf] a message.
+// [ContextOf] a message. In a unit test, pass the context of consumertest.Record.
 //
 // value is encoded as by [Service.Encode]. The message gets an ID that is the same on every run of the handler, and the
 // trace and correlation ID of the handler's message. Each edit may then change it, for example to add a Delay. If the
@@ -25,7 +26,13 @@ import (
 func Publish(ctx context.Context, topic string, value any, edits ...func(*outbox.Message)) error {
 	inside, known := ctx.Value(scopeKey{}).(scope)
 	if !known {
-		return fmt.Errorf("publish: the context is not from a service: %w", store.ErrNoTx)
+		test, has := rehearsal.RecorderIn(ctx)
+		if !has {
+			return fmt.Errorf("publish: %w", noServiceError{})
+		} else if err := test.Publish(ctx, topic, value, edits); err != nil {
+			return fmt.Errorf("publish %T: %w", value, err)
+		}
+		return nil
 	}
 	if inside.batch != nil && inside.message == nil {
 		return fmt.Errorf("publish %T: %w", value, errWhoseEvent)
@@ -38,6 +45,14 @@ func Publish(ctx context.Context, topic string, value any, edits ...func(*outbox
 	}
 	return err
 }
+
+// noServiceError is a [store.ErrNoTx] without its advice, which is for consumers outside a service.
+type noServiceError struct{}
+
+func (noServiceError) Error() string {
+	return "the context is not from a service: pass on that of the handler, or use the service's PublishTx or CancelTx; in a unit test, use consumertest.Record"
+}
+func (noServiceError) Unwrap() error { return store.ErrNoTx }
 
 // PublishTx is like [Publish], in a transaction of your own on the service's database. The message's ID is random. On
 // DynamoDB, call it within the store's Transact, with the ctx and tx of that.
@@ -56,7 +71,10 @@ func (s *Service[Tx]) PublishTx(ctx context.Context, tx Tx, topic string, value 
 func Cancel(ctx context.Context, which outbox.Delayed) (canceled int, err error) {
 	inside, known := ctx.Value(scopeKey{}).(scope)
 	if !known {
-		return 0, fmt.Errorf("cancel delayed messages: the context is not from a service: %w", store.ErrNoTx)
+		if test, has := rehearsal.RecorderIn(ctx); has {
+			return test.Cancel(which)
+		}
+		return 0, fmt.Errorf("cancel delayed messages: %w", noServiceError{})
 	}
 	return inside.of.cancel(ctx, appenderOf(inside.of.db.store), which)
 }

@@ -9,18 +9,19 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// deferred is the page of the messages that wait for a retry: their counts, and the first of each key.
+// deferred is the page of the messages that wait for a retry: their counts, their causes, and the first of each key.
 func (v *visit) deferred(ctx context.Context) error {
 	l, err := v.look(ctx)
 	if err != nil {
 		return err
 	}
 	var body struct {
-		Consumer string
-		Sums     []store.Deferrals
-		Lanes    []store.DeferredLane
-		More     bool
-		Retries  []string
+		Consumer      string
+		Sums          []store.Deferrals
+		Lanes         []store.DeferredLane
+		Groups        []triage.LaneGroup
+		More, Partial bool
+		Retries       []string
 	}
 	body.Consumer = v.form.Get("consumer")
 	if _, known := l.consumer(body.Consumer); !known && body.Consumer != "" {
@@ -28,10 +29,12 @@ func (v *visit) deferred(ctx context.Context) error {
 	}
 	body.Sums = slices.DeleteFunc(slices.Clone(l.Deferrals), func(one store.Deferrals) bool { return body.Consumer != "" && one.Consumer != body.Consumer })
 	if v.roles.LaneLister != nil {
-		if body.Lanes, err = triage.LanesOf(ctx, v.roles, body.Consumer, pageSize+1); err != nil {
+		if body.Lanes, err = triage.LanesOf(ctx, v.roles, body.Consumer, triage.MostGrouped); err != nil {
 			return err
 		}
 	}
+	body.Groups = triage.GroupLanes(body.Lanes)
+	body.Groups, body.Partial = body.Groups[:min(len(body.Groups), pageSize)], len(body.Lanes) == triage.MostGrouped || len(body.Groups) > pageSize
 	body.Lanes, body.More = body.Lanes[:min(len(body.Lanes), pageSize)], len(body.Lanes) > pageSize
 	var count int64
 	for _, one := range body.Sums {

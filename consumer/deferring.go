@@ -275,7 +275,9 @@ func (d *deferral) redeliver(ctx, stopping context.Context, due store.Due) retri
 	defer end()
 	msg := message.NewMessage(due.MessageID, bytes.Clone(due.Payload))
 	maps.Copy(msg.Metadata, due.Metadata)
-	delete(msg.Metadata, headers.OnWire)
+	for _, own := range []string{headers.OnWire, headers.Tenant, headers.Cause} {
+		delete(msg.Metadata, own)
+	}
 	if due.Redriven { // as a published copy has it
 		msg.Metadata[headers.Redrive] = headers.Copy{
 			Consumer: d.of.config.Name, Topic: d.topic, ID: headers.Digest(msg.UUID), At: due.At, First: headers.FailedBefore(due.Metadata, msg.UUID),
@@ -295,7 +297,11 @@ func (d *deferral) redeliver(ctx, stopping context.Context, due store.Due) retri
 	case <-msg.Acked():
 		return retrier.Answer{Acked: true, Outcome: said.Outcome()}
 	case <-msg.Nacked():
-		return retrier.Answer{Delay: said.delay.Or(d.engine.NackDelay())}
+		answer := retrier.Answer{Delay: said.delay.Or(d.engine.NackDelay())}
+		if due.Amended {
+			answer.Amended = due.Metadata
+		}
+		return answer
 	case <-patience.Done():
 		return retrier.Answer{Abandoned: true}
 	}

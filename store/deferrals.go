@@ -88,4 +88,7 @@ type DeferredLane struct {
 	Topic, Type string
 	// Attempts counts its failed runs.
 	Attempts int
+	// Tenant is that of its type, and Cause the error with which it last had to wait, with its data masked. Each is
+	// empty if there is none, or if the message is encrypted and the store lacks the key.
+	Tenant, Cause string
 }

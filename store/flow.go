@@ -114,6 +114,9 @@ type Due struct {
 	// Unreadable wraps [ErrUnreadable] if Metadata and Payload could not be decrypted. They are then empty, and the message
 	// must be returned.
 	Unreadable error
+	// Amended asks ReturnDeferred to store Metadata too, in which the consumer has noted a new cause of the wait. Only
+	// operators read that, so a store may ignore it.
+	Amended bool
 }
 
 // Retrier names the deferred messages of one subscription.

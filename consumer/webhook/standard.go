@@ -20,9 +20,13 @@ import (
 // For a sender that signs with Ed25519, pass its public key ("whpk_…"). A secret or key may have a version prefix,
 // as in "v1,whsec_…".
 func StandardWebhooks(name string, secrets ...string) Sender {
+	signature := newStandardSignature(secrets)
+	if len(secrets) == 0 { // then the name may be the secret, which no error must show
+		name, signature.fault = "standard", fmt.Errorf("%w: StandardWebhooks takes the sender's name first, and then its secrets", signature.fault)
+	}
 	return Sender{
 		Name:      name,
-		Signature: newStandardSignature(secrets),
+		Signature: signature,
 		Events:    ReaderFunc(readStandard),
 		Resends:   90 * day,
 	}

@@ -185,7 +185,9 @@ func begin(ctx context.Context, profile Profile, config opening) (*Attempt, erro
 	}
 	key, err := found.open(ctx, &call, config)
 	if errors.Is(err, ErrWindowOver) {
-		err = profile.withFind(err)
+		if err = profile.withFind(err); profile.Find == "" && profile.RemembersErrors == "" && call.SuccessWindow > 0 {
+			err = fmt.Errorf("%w (a call without an answer is repeated only if the profile states RemembersErrors)", err)
+		}
 	}
 	if err != nil {
 		found.tally.refuse(call, err)

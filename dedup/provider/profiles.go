@@ -1,6 +1,7 @@
 package provider
 
 import (
+	"cmp"
 	"net/http"
 	"time"
 )
@@ -60,6 +61,19 @@ func StripeV2() Profile {
 		ErrorSigns: []ErrorSign{{Header: "Stripe-Should-Retry", Value: "false", Means: Unknown, Final: true}},
 		Find:       "GET /v2/core/events has the key as reason.request.idempotency_key, for 30 days",
 		Source:     "https://docs.stripe.com/api-v2-overview", SourceDate: "2026-11",
+	}
+}
+
+// IdempotencyKey returns the profile of any API that takes the header Idempotency-Key, such as one for e-mail. name identifies the API
+// in the ledger, so keep it. window is how long the API keeps a key by its own documents, and must be positive.
+//
+// By using it, you state that within the window a repeated call has no second effect and gets the first answer, also if
+// the first call has ended in a server error. If the API does not promise the latter, set RemembersErrors to [No].
+func IdempotencyKey(name string, window time.Duration) Profile {
+	return Profile{
+		Name: name, Header: "Idempotency-Key", Form: UUIDForm, MaxBytes: 36,
+		Window: cmp.Or(window, -1), Margin: max(min(window/10, time.Hour), 0), Replay: OriginalAnswer, RemembersErrors: Yes,
+		Source: "https://datatracker.ietf.org/doc/draft-ietf-httpapi-idempotency-key-header/", SourceDate: "2025-10",
 	}
 }
 

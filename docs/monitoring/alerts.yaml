@@ -137,7 +137,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: 'All messages of a subscription of {{ $labels.consumer }} fail, so only few are tried'
-          description: 'Its log has the error, and `oncebox dead causes` those that were dead-lettered. Fix what the handler needs: the first success ends the brake.'
+          description: 'Its log and `oncebox deferred list` have the error. Fix what the handler needs: the first success ends the brake.'
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#all-messages-fail
 
       - alert: OnceboxConsumerBehind

@@ -89,6 +89,8 @@ type Core struct {
 	identity store.Consumer
 	// ownerBound leaves the scope out of a claim's identity; see [LeasedConfig].OwnerBound.
 	ownerBound bool
+	// withholdsKeys is [LeasedConfig].WithholdKeys.
+	withholdsKeys bool
 	// leased means that its claims are records.
 	leased bool
 

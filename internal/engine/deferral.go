@@ -296,6 +296,7 @@ func (c *Core) deferredAs(d *delivery, raw feedback.Envelope) store.Deferred {
 		message.ID = digest("oncebox foreign 1", string(message.ID[:]), d.message.Metadata[headers.Redrive])
 	}
 	message.Metadata = c.withFirstStamp(d, message.Metadata)
+	c.explain(d, &message, nil)
 	return message
 }
 
@@ -309,7 +310,7 @@ var errDeferLimit = errors.New("the consumer has reached its limit of deferred m
 
 // putAside stores a message that has come from the broker.
 func (c *Core) putAside(ctx context.Context, d *delivery, message store.Deferred, delay time.Duration) error {
-	if d.deferral.retrier.Full() {
+	if !d.deferral.retrier.HasRoom(message.Metadata[headers.Tenant]) {
 		facts := append([]any{"limit", d.deferral.config.Limit}, c.roles.Next("stuck")...)
 		c.LogFault(ctx, slog.LevelWarn, "too many messages are deferred: further ones stay with the broker, and may hold others up", facts...)
 		return errDeferLimit
@@ -360,7 +361,7 @@ func (c *Core) deferFailed(ctx context.Context, d *delivery, event Event, err er
 		return false
 	}
 	message := c.deferred(d)
-	if !d.ran { // nothing has shown that its claim was not swept
+	if c.explain(d, &message, err); !d.ran { // nothing has shown that its claim was not swept
 		message.Stamp = d.stamp
 	}
 	if c.putAside(ctx, d, message, delay) != nil {
@@ -374,7 +375,7 @@ func (c *Core) deferFailed(ctx context.Context, d *delivery, event Event, err er
 	} else {
 		c.LogFault(ctx, slog.LevelInfo, "message has failed, and is deferred", "claim", d.claim.ID.String())
 	}
-	if d.origin.Lanes == nil && d.deferral.brake.On() { // lanes obey it themselves; here a late ack slows the subscriber down
+	if counted && d.origin.Lanes == nil && d.deferral.brake.On() { // lanes obey it themselves; here a late ack slows the subscriber down
 		deadline.Sleep(ctx, min(d.deferral.interval(), DefaultBusyHold))
 	}
 	return true

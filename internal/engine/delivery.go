@@ -69,6 +69,8 @@ type delivery struct {
 	number int
 	// stray means that its run has failed with an error of [Stray].
 	stray bool
+	// probes means that its tenant's brake has let it run, and braked that it has not.
+	probes, braked bool
 	// muted says whether another consumer of its lineage has sent its events. It is nil unless a run has assumed the opposite.
 	muted *bool
 

@@ -212,7 +212,7 @@ func (c *Core) tellSubscriber(ctx context.Context, d *delivery, event *Event) {
 	case d.stray:
 	case event.Kind == EventClaimed:
 		outcome = feedback.Worked
-	case event.Kind == EventFailed && event.Class != dedup.ClassCanceled, event.Deferred && event.Kind != EventBusy,
+	case event.Kind == EventFailed && event.Class != dedup.ClassCanceled, event.Deferred && event.Kind == EventFailed,
 		event.Kind == EventDead && event.Class == dedup.ClassExhausted && from.Lanes == nil && from.Deferral == nil:
 		outcome = feedback.Failed
 	}
@@ -220,7 +220,7 @@ func (c *Core) tellSubscriber(ctx context.Context, d *delivery, event *Event) {
 	if from.Brake == nil {
 		return
 	}
-	line := from.Brake.Note(d.claim.ID, outcome)
+	line := from.Brake.Note(d.claim.ID, c.noteTenant(ctx, d, outcome))
 	if line == feedback.BrakeOn {
 		c.config.Logger.WarnContext(ctx, line, "consumer", c.config.Name)
 	} else if line != "" {

@@ -24,6 +24,8 @@ type Identity struct {
 	Version int64
 	// OrderingKey is set by the engine from [Message].OrderingKey when it first needs it, which is only with deferral.
 	OrderingKey string
+	// Tenant is empty unless the message's type has one.
+	Tenant string
 	// Typed is nil outside the typed consumers of a service.
 	Typed Typed
 

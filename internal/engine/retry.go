@@ -202,9 +202,9 @@ func (c *Core) sharesWorkers(d *delivery) bool {
 }
 
 // worthRetrying reports whether a failed attempt may be repeated in the same delivery. One that has used up its time
-// may not.
+// may not, nor one that asks for a wait.
 func worthRetrying(class dedup.Class, err error) bool {
-	return class == dedup.ClassInfrastructure && !errors.Is(err, errHandlerTimeout) && !errors.Is(err, errDeadline) && !isWaiting(err)
+	return class == dedup.ClassInfrastructure && !errors.Is(err, errHandlerTimeout) && !errors.Is(err, errDeadline) && dedup.DelayOf(err) <= 0 && !isWaiting(err)
 }
 
 // retries paces fresh runs after a failure of the database.

@@ -31,6 +31,12 @@ func allStages() []stage {
 			holds: (*Transactional).anyObserved,
 			batch: (*Transactional).redeliverSingly,
 		},
+		{ // All messages of its tenant fail. The door lets no such message into a batch.
+			when:   beforeClaim,
+			holds:  (*Transactional).waitsForTenant,
+			single: (*Transactional).endBraked,
+			leased: (*Leased).endIfBraked,
+		},
 		{ // An operator has paused the consumer.
 			when:   afterClaim,
 			holds:  (*Transactional).isPaused,
@@ -167,6 +173,17 @@ func (c *Transactional) anyObserved(ctx context.Context, b *batch, _ store.Batch
 		b.suspect = b.all[first]
 	}
 	return first >= 0, nil
+}
+
+func (c *Transactional) waitsForTenant(_ context.Context, b *batch, _ store.Batch) (bool, error) {
+	return !b.all[0].accompanied && c.isBraked(b.all[0]), nil
+}
+
+func (l *Leased) endIfBraked(ctx context.Context, e *leasedDelivery, _ *owned) (_ Outcome, ended bool) {
+	if !l.isBraked(e.delivery) {
+		return Outcome{}, false
+	}
+	return l.endBraked(ctx, e.delivery)
 }
 
 // errPaused is a cancellation, which counts no attempt.

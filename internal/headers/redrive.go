@@ -16,6 +16,9 @@ const Lane = "oncebox_lane"
 // FirstStamp is the header that keeps the broker's timestamp, in RFC 3339, with a deferred message or a dead letter of a rebuild.
 const FirstStamp = "oncebox_first_stamp"
 
+// Tenant and Cause are the headers of a deferred message that say whose it is, and why it waits. Cause is masked. No handler sees them.
+const Tenant, Cause = "oncebox_deferred_tenant", "oncebox_deferred_cause"
+
 // Copy describes a message that a redrive has sent.
 type Copy struct {
 	// Consumer is the name of the consumer that the copy is for. It is empty if the copy is for every reader.

@@ -79,6 +79,7 @@ func (d typedKey) Identifier(given decoded.Functions) func(*message.Message, *en
 				return fmt.Errorf("fingerprint: %w", err)
 			}
 		}
+		id.Tenant = m.tenant(id.Key)
 		if id.Type = m.recordedType(); given.Version != nil {
 			id.SetVersion(version(m))
 		}
@@ -218,6 +219,20 @@ func (m *typedMessage) key() (dedup.Key, error) {
 		return typedkey.OfTenant(r.tenant(value), r.name, id), err
 	}
 	return typedkey.InService(r.name, id), err
+}
+
+// tenant returns that of a message with this key, or "".
+func (m *typedMessage) tenant(key dedup.Key) string {
+	if m.route == nil || m.route.tenant == nil {
+		return ""
+	} else if m.KeyHasType() {
+		return key.Scope
+	}
+	value, err := m.value(false)
+	if err != nil {
+		return ""
+	}
+	return m.route.tenant(value)
 }
 
 // fingerprint always decodes. With a Key of the program's own, it is where a broken message fails before its key is claimed.

@@ -98,11 +98,32 @@ func (m *typedMessage) entity() string {
 	k := m.route.Type
 	value, err := m.valueForOrder()
 	if err != nil && !unavailable.IsOutage(err) && m.settings.Defer.OnDead == consumer.HoldKey {
-		if key := k.orderOfPart(k.salvage(m.sent.Payload)); key != "" && key != k.orderOfPart(reflect.New(k.of)) {
-			return sendable(key)
+		if key := k.salvageOrder(m.sent.Payload); key != "" {
+			return key
 		}
 	}
 	return k.orderBy(k.order, m.msg, value, err)
+}
+
+// salvageOrder returns the ordering key in those members of a payload that the type can read, or "".
+func (k *Type) salvageOrder(sent []byte) string {
+	if key := k.orderOfPart(k.salvage(sent)); key != "" && key != k.orderOfPart(reflect.New(k.of)) {
+		return sendable(key)
+	}
+	return ""
+}
+
+// guessOrderingKey returns that of a message whose type no deployment has had, if HoldKey needs it. It is what the consumer's own types
+// read in the message's members, since later messages of those types must wait for it.
+func (d *Dispatcher) guessOrderingKey(msg *message.Message, other otherType) string {
+	for _, r := range d.routes {
+		if d.settings.Defer.OnDead == consumer.HoldKey && !other.known && r.order != nil {
+			if key := r.salvageOrder(msg.Payload); key != "" {
+				return key
+			}
+		}
+	}
+	return ""
 }
 
 // orderBy returns the ordering key that a function of its type gives a message. value and err are from decoding it.
@@ -142,6 +163,9 @@ func (d *Dispatcher) otherOrderingKey(msg *message.Message, names []payload.Name
 	if other.readsOrder() {
 		value, _, err := other.order.decode(msg.Payload)
 		return other.order.orderBy(other.order.order, msg, value, err)
+	}
+	if key := d.guessOrderingKey(msg, other); key != "" && len(names) > 0 {
+		return key
 	}
 	sent := headers.OrderingKey(msg.Metadata)
 	if other.runs && other.ordered && !d.fitsLanes(sent) && d.said.isFirst("unknown ordering key") {

@@ -61,16 +61,15 @@ func (d *Dispatcher) fateOf(msg *message.Message, names []payload.Name) fate {
 }
 
 // holdsKey reports whether a message that is kept fails permanently in the lane of its ordering key, which HoldKey then holds.
-// That takes a type that the consumer has handled before: any other may not be for it at all.
 func (d *Dispatcher) holdsKey(msg *message.Message, names []payload.Name) bool {
 	other := d.lastSeen().typeOf(names)
 	switch {
-	case d.settings.Defer.OnDead != consumer.HoldKey, !other.known:
+	case d.settings.Defer.OnDead != consumer.HoldKey:
 		return false
 	case d.settings.Defer.OrderingKey != nil:
 		return d.settings.Defer.OrderingKey(msg) != ""
 	}
-	return other.readsOrder() || d.fitsLanes(headers.OrderingKey(msg.Metadata))
+	return other.readsOrder() || d.guessOrderingKey(msg, other) != "" || d.fitsLanes(headers.OrderingKey(msg.Metadata))
 }
 
 // unhandled returns the error that keeps a message. The engine makes a dead letter of the first of its type, and defers the rest

@@ -57,3 +57,22 @@ type Holder interface{ rehearsalHandle() Handle }
 
 // Of returns the parts of a service. The error lists every mistake that shows without a connection.
 func Of(service Holder) (Service, error) { return service.rehearsalHandle().parts() }
+
+// Recorder stands in for a service in a unit test. It travels in the context, since oncebox.Publish and oncebox.Cancel take nothing else.
+type Recorder struct {
+	Publish func(ctx context.Context, topic string, value any, edits []func(*store.Message)) error
+	Cancel  func(store.Delayed) (int, error)
+}
+
+type recorderKey struct{}
+
+// In returns a context with the recorder.
+func (r Recorder) In(ctx context.Context) context.Context {
+	return context.WithValue(ctx, recorderKey{}, r)
+}
+
+// RecorderIn returns the recorder of a context, if it has one.
+func RecorderIn(ctx context.Context) (r Recorder, has bool) {
+	r, has = ctx.Value(recorderKey{}).(Recorder)
+	return r, has
+}

@@ -127,7 +127,7 @@ func (a DryRun) Arguments() []string {
 // Inspect shows a view that a person must judge. No further advice follows from it.
 type Inspect struct {
 	View View
-	// Subject is the claim of ViewStory, or the consumer of ViewStale.
+	// Subject is the claim of ViewStory, or the consumer of ViewStale and ViewDeferred.
 	Subject string
 }
 
@@ -142,6 +142,7 @@ const (
 	ViewOutbox      View = "outbox status"
 	ViewStory       View = "story"
 	ViewSaga        View = "saga show"
+	ViewDeferred    View = "deferred list --consumer"
 	ViewStale       View = "versions list --at-least 3 --consumer"
 )
 

@@ -25,6 +25,10 @@ func ForNeed(need triage.Need) NeedAdvice {
 	if need.Claim.IsZero() {
 		story = doctor
 	}
+	var failing Action = ListConsumers{}
+	if need.Defers {
+		failing = Inspect{ViewDeferred, name}
+	}
 	failedRuns, rerun := records(store.ChooseFailed), []Advice{{IfCauseFixed, RunJob{Job: name, At: need.RunFor}}}
 	runsAgain := Line(rerun[0].Action) // without its time, it would run for now, and leave the failed run undone
 	if need.Interrupted {
@@ -78,8 +82,8 @@ func ForNeed(need triage.Need) NeedAdvice {
 		triage.RetriesBehind: {story, nil,
 			"More are due than the processes can run. Raise DeferConfig.Concurrency, or start more processes."},
 		triage.LongDeferred: {story, nil,
-			"Later messages of their keys wait too. The consumer's log says why they fail."},
-		triage.Braking: {ListCauses{name}, nil,
+			"Later messages of their keys wait too. oncebox deferred list says why they wait."},
+		triage.Braking: {failing, nil,
 			"The consumer's log has the error. Restore what the handler needs: the first success ends the brake."},
 		triage.NoProcess: {ListConsumers{}, []Advice{{IfRemoved, RetireConsumer{Name: name}}},
 			"Its messages wait. Start its service. If the consumer was removed, retire it."},

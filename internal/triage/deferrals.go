@@ -1,8 +1,10 @@
 package triage
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -11,11 +13,33 @@ import (
 )
 
 // DeferralsOf returns what the consumers of a store have deferred; nothing if it lacks the role [store.DeferralReader].
-func DeferralsOf(ctx context.Context, st *roles.Store) ([]store.Deferrals, error) {
+// The lane of a type without a handler is not counted as a key.
+func DeferralsOf(ctx context.Context, st *roles.Store) (all []store.Deferrals, err error) {
 	if reader := st.DeferralReader; reader != nil {
-		return reader.Deferrals(ctx)
+		all, err = reader.Deferrals(ctx)
 	}
-	return nil, nil
+	for i := range all {
+		for _, kept := range keptTypes(ctx, st, all[i]) {
+			one := &all[i]
+			if one.Keys, one.Held = max(one.Keys-1, 0), max(one.Held-1, 0); one.Behind < store.MaxCount || one.Held == 0 {
+				one.Behind = max(one.Behind-kept.Behind, 0)
+			}
+		}
+	}
+	return all, err
+}
+
+// keptTypes returns the letters behind which all messages of a type wait. One that it misses, as for lack of rights, counts as a key.
+func keptTypes(ctx context.Context, st *roles.Store, of store.Deferrals) []store.Forecast {
+	if of.Held == 0 || st.Repairs == nil || st.Forecasting == nil {
+		return nil
+	}
+	letters, _ := st.Repairs.ListLetters(ctx, store.LetterQuery{Consumer: of.Consumer, Class: dedup.ClassInvalidKey}, MostGrouped)
+	if letters = slices.DeleteFunc(letters, func(one store.StoredLetter) bool { return FlawOf(one) != NoHandler }); len(letters) == 0 {
+		return nil
+	}
+	found, _ := st.Forecasting.Forecast(ctx, letters)
+	return slices.DeleteFunc(found, func(one store.Forecast) bool { return !one.Holds })
 }
 
 // DeferredOf returns the deferred messages of a claim; none if the store lacks the role [store.DeferralReader].
@@ -80,6 +104,35 @@ func LanesOf(ctx context.Context, st *roles.Store, consumer string, limit int) (
 		}
 	}
 	return lanes, err
+}
+
+// LaneGroup is the deferred messages of a consumer that have one tenant and one cause.
+type LaneGroup struct {
+	// DeferredLane is the one that is tried next. Its Attempts are the most of any.
+	store.DeferredLane
+	// Messages also counts those that wait behind the first of their key.
+	Messages int64
+}
+
+// MostGrouped is how many ordering keys are read for [GroupLanes].
+const MostGrouped = 1000
+
+// GroupLanes groups the result of [LanesOf], the largest group first. It returns nil if none has a tenant or a cause.
+func GroupLanes(lanes []store.DeferredLane) (all []LaneGroup) {
+	if !slices.ContainsFunc(lanes, func(one store.DeferredLane) bool { return one.Tenant != "" || one.Cause != "" }) {
+		return nil
+	}
+	places := make(map[[3]string]int)
+	for _, one := range lanes {
+		of := [3]string{one.Consumer, one.Tenant, one.Cause}
+		at, known := places[of]
+		if !known {
+			at, places[of], all = len(all), len(all), append(all, LaneGroup{DeferredLane: one})
+		}
+		all[at].Messages, all[at].Attempts = all[at].Messages+1+one.Behind, max(all[at].Attempts, one.Attempts)
+	}
+	slices.SortStableFunc(all, func(a, b LaneGroup) int { return cmp.Compare(b.Messages, a.Messages) })
+	return all
 }
 
 // NextTry says when the first message of a key runs again.

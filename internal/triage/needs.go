@@ -33,6 +33,8 @@ type Need struct {
 	// RunFor is the scheduled time of a job's failed run. Interrupted means instead that a run has no known end.
 	RunFor      time.Time
 	Interrupted bool
+	// Defers means that a braking consumer has deferred messages, which show their causes.
+	Defers bool
 }
 
 // String is the need in one line.
@@ -87,7 +89,9 @@ func (f Facts) ofBrakes() (needs []Need) {
 	told := make(map[string]bool)
 	for _, one := range f.Reports {
 		if name := one.Consumer.Name; one.Settings.Braking && !one.Settings.Retired && alive(f.Whole.Now, one) && !told[name] && !f.Pauses.Has(name) {
-			told[name], needs = true, append(needs, Braking.state(name, time.Time{}))
+			need := Braking.state(name, time.Time{})
+			need.Defers = slices.ContainsFunc(f.Deferrals, func(of store.Deferrals) bool { return of.Consumer == name && of.Messages > 0 })
+			told[name], needs = true, append(needs, need)
 		}
 	}
 	return needs

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/internal/rules"
@@ -97,6 +98,7 @@ func (s yielding) ListLanes(_ context.Context, consumer string, limit int) (all 
 		if first := lane[0]; consumer == "" || first.Consumer.Name == consumer {
 			all = append(all, store.DeferredLane{
 				DeferredState: s.stateOfDeferred(first), Topic: first.Topic, Type: payload.TypeIn(first.Metadata), Attempts: s.attemptsOf(first.ClaimID),
+				Tenant: first.Metadata[headers.Tenant], Cause: first.Metadata[headers.Cause],
 			})
 		}
 	}

@@ -165,7 +165,9 @@ func (s *Store) ReturnDeferred(_ context.Context, message store.Due, delay time.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if lane := s.flow.lanes[message.Lane]; len(lane) > 0 && lane[0].isLeasedAs(message) {
-		lane[0].Lease, lane[0].due = [16]byte{}, s.clock.now().Add(delay)
+		if lane[0].Lease, lane[0].due = [16]byte{}, s.clock.now().Add(delay); message.Amended {
+			lane[0].Metadata = maps.Clone(message.Metadata)
+		}
 	}
 	return nil
 }

@@ -240,8 +240,26 @@ func leasedAs(message store.Due) m { return m{"_id": id(message.ID), "lease": id
 // ReturnDeferred makes a message due again later; see [store.Deferring].
 func (s *Store) ReturnDeferred(ctx context.Context, message store.Due, delay time.Duration) error {
 	return s.do(ctx, "return deferred message", func(ctx context.Context) error {
+		if err := s.amend(ctx, message); err != nil {
+			return err
+		}
 		return only(s.c.deferred.UpdateOne(ctx, leasedAs(message), m{"$set": m{"due": instantOf(s.clock.Now().Add(delay))}, "$unset": m{"lease": ""}}))
 	})
+}
+
+// amend stores new metadata, unless the message is in parts, or its encryption would change.
+func (s *Store) amend(ctx context.Context, message store.Due) error {
+	if !message.Amended {
+		return nil
+	}
+	amended, err := s.contentOf(seal.Deferred(message.ID), message.Metadata, message.Payload, false)
+	if err != nil {
+		return err
+	}
+	filter := leasedAs(message)
+	filter["content.in_parts"], filter["content.sealed"] = m{"$exists": false}, m{"$exists": amended.Sealed}
+	_, amended.MessageID = brief(message.MessageID)
+	return only(s.c.deferred.UpdateOne(ctx, filter, m{"$set": m{"content": amended}}))
 }
 
 // FinishDeferred deletes a message; see [store.Deferring].

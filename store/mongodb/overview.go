@@ -12,6 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
@@ -226,6 +227,7 @@ func (s *Store) ListLanes(ctx context.Context, consumer string, limit int) (all 
 func (s *Store) laneOf(ctx context.Context, first deferredDoc) (lane store.DeferredLane, err error) {
 	metadata, _, _ := s.reveal(seal.Deferred(first.ID), first.Content) // what can't be read, or is in parts, names no type
 	lane.Topic, lane.Type = string(first.Topic), payload.TypeIn(metadata)
+	lane.Tenant, lane.Cause = metadata[headers.Tenant], metadata[headers.Cause]
 	if lane.DeferredState, err = s.deferredState(ctx, first); err != nil {
 		return lane, err
 	}

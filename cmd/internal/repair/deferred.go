@@ -33,6 +33,8 @@ type laneView struct {
 	DueAt  cli.Instant `json:"due_at"`
 	HeldBy string      `json:"held_by,omitempty"`
 	Behind int64       `json:"behind"`
+	Tenant string      `json:"tenant,omitempty"`
+	Cause  string      `json:"cause,omitempty"`
 }
 
 // listingLanes is what it takes to list deferred messages.
@@ -47,8 +49,9 @@ func listDeferredCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use: "list", Short: "List the messages that wait for a retry, the next first", Args: cli.NoArguments,
 		Long: "List the messages that wait in the database for a retry, the next first.\n\n" +
-			"Of each ordering key it lists the first, and BEHIND counts the later ones. The consumer's log says why\n" +
-			"they have failed. A message that waits in a process or at the broker is not listed.",
+			"Of each ordering key it lists the first, and BEHIND counts the later ones. A second table groups the\n" +
+			"next 1,000 keys by their tenant and their cause, whose data is masked.\n" +
+			"A message that waits in a process or at the broker is not listed.",
 	}
 	command.Flags().StringVar(&consumer, "consumer", "", "only messages of this consumer")
 	command.Flags().IntVar(&limit, "limit", 50, "maximum number of messages to list, up to 999")
@@ -56,7 +59,7 @@ func listDeferredCommand() *cobra.Command {
 		if limit < 1 || limit > 999 {
 			return cli.WrongUse("--limit is not from 1 to 999")
 		}
-		lanes, err := triage.LanesOf(ctx, s.Roles(), consumer, limit+1)
+		lanes, err := triage.LanesOf(ctx, s.Roles(), consumer, triage.MostGrouped)
 		if err == nil && len(lanes) == 0 {
 			err = s.Knows(ctx, consumer)
 		}
@@ -68,14 +71,32 @@ func listDeferredCommand() *cobra.Command {
 		}
 		views, rows := []laneView{}, cli.Table{{"CLAIM", "CONSUMER", "TOPIC", "TYPE", "ATTEMPTS", "DEFERRED", "BEHIND", "NEXT TRY"}}
 		for _, one := range lanes[:min(len(lanes), limit)] {
-			view := laneView{idOrNone(one.First), one.Consumer, one.Topic, one.Type, one.Attempts, cli.Instant(one.At), cli.Instant(one.Due), idOrNone(one.HeldBy), one.Behind}
+			view := laneView{
+				idOrNone(one.First), one.Consumer, one.Topic, one.Type, one.Attempts, cli.Instant(one.At), cli.Instant(one.Due), idOrNone(one.HeldBy), one.Behind,
+				one.Tenant, one.Cause,
+			}
 			views = append(views, view)
 			rows = append(rows, []any{
 				cli.OrDash(view.Claim), view.Consumer, view.Topic, cli.OrDash(view.Type), view.Attempts, view.DeferredAt, view.Behind, triage.NextTry(one.DeferredState),
 			})
 		}
-		return s.Print(views, rows)
+		return s.Print(views, append([]any{rows}, groupsOf(lanes)...)...)
 	})
+}
+
+// groupsOf returns the lines and the table that say why messages wait, if any says so.
+func groupsOf(lanes []store.DeferredLane) []any {
+	groups := cli.Table{{"MESSAGES", "CONSUMER", "TENANT", "ATTEMPTS", "NEXT TRY", "CAUSE"}}
+	for _, one := range triage.GroupLanes(lanes) {
+		groups = append(groups, []any{one.Messages, one.Consumer, cli.OrDash(one.Tenant), one.Attempts, triage.NextTry(one.DeferredState), cli.OrDash(one.Cause)})
+	}
+	switch {
+	case len(groups) == 1:
+		return nil
+	case len(lanes) == triage.MostGrouped:
+		return []any{"", "Of the next 1,000 ordering keys:", groups}
+	}
+	return []any{"", groups}
 }
 
 func retryDeferredCommand() *cobra.Command {

@@ -19,6 +19,8 @@ type Brake struct {
 	next [2]time.Time
 	// tried has such messages as their subscriber knows them, also those beyond brakeAt.
 	tried map[string]bool
+
+	tenants tenants
 }
 
 // brakeAt is how many different messages must fail in a row. Even if half of all messages fail, that happens by chance
@@ -64,9 +66,12 @@ type Probe int
 const (
 	// New is a message that has not failed yet. One may start in each interval.
 	New Probe = iota
-	// Retry is one that has. It has fewer attempts left, so one may start in every five intervals.
+	// Retry is one that has. It has fewer attempts left, so one may start in every [RetryEvery] intervals.
 	Retry
 )
+
+// RetryEvery is the number of intervals between two probes of the kind [Retry].
+const RetryEvery = 5
 
 // Ask returns 0 if a delivery may start now, and otherwise how long to wait before asking again. The interval is the
 // delay after a message's first failure.
@@ -81,7 +86,7 @@ func (b *Brake) Ask(probe Probe, interval time.Duration) time.Duration {
 		return min(left, interval) // a success may end the wait
 	}
 	if probe == Retry {
-		interval *= 5
+		interval *= RetryEvery
 	}
 	b.next[probe] = now.Add(interval)
 	return 0

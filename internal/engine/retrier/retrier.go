@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
@@ -42,6 +43,8 @@ type Answer struct {
 	Abandoned bool
 	// Outcome is what its consumer has told.
 	Outcome feedback.Outcome
+	// Amended is nil, or the metadata with which the message is to wait.
+	Amended map[string]string
 }
 
 // Retrier is safe for concurrent use.
@@ -54,15 +57,47 @@ type Retrier struct {
 	mu    sync.Mutex
 	next  time.Time // when to look at the store
 	urged bool      // next is sooner than the usual poll
+	// beyond counts for each tenant what this process has deferred since the limit was reached.
+	beyond map[string]int
 }
 
 // New returns a retrier, which does nothing until [Retrier.Run].
-func New(config Config) *Retrier { return &Retrier{config: config, woken: make(chan struct{}, 1)} }
+func New(config Config) *Retrier {
+	return &Retrier{config: config, woken: make(chan struct{}, 1), beyond: make(map[string]int)}
+}
 
-// Full reports whether the consumer has reached its limit. What other processes defer is seen within five polls.
-func (r *Retrier) Full() bool { return r.Room() <= 0 }
+// HasRoom reports whether a message may be deferred. tenant is its header [headers.Tenant].
+//
+// One tenant may have used up the consumer's limit. So each tenant may add a small share beyond it, until the limit is reached twice.
+func (r *Retrier) HasRoom(tenant string) bool {
+	room, limit := r.Room(), r.config.Limit
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if room > 0 {
+		clear(r.beyond)
+	}
+	return room > 0 || tenant != "" && room > -limit && r.beyond[tenant] < max(min(limit/4, largestShare), 1)
+}
 
-// Room returns how many more messages may be deferred.
+// largestShare is how many messages of one tenant a process defers beyond the limit.
+const largestShare = 1000
+
+// countFor notes that a message has come or gone.
+func (r *Retrier) countFor(message store.Deferred, change int) {
+	if message.ClaimID.IsZero() || change < 0 && r.count.Load() == 0 { // as the store counts
+		return
+	}
+	if tenant := message.Metadata[headers.Tenant]; r.Room() <= 0 && tenant != "" {
+		r.mu.Lock()
+		if r.beyond[tenant] += change; r.beyond[tenant] <= 0 {
+			delete(r.beyond, tenant)
+		}
+		r.mu.Unlock()
+	}
+	r.count.Add(int64(change))
+}
+
+// Room returns how many messages are missing to the limit. What other processes defer is seen within five polls.
 func (r *Retrier) Room() int { return r.config.Limit - int(r.count.Load()) }
 
 // Defer stores a message, and makes sure that it is taken in time.
@@ -71,10 +106,7 @@ func (r *Retrier) Defer(ctx context.Context, message store.Deferred, delay time.
 	if err != nil {
 		return err
 	}
-	if !message.ClaimID.IsZero() { // as the store counts
-		r.count.Add(1)
-	}
-	if first {
+	if r.countFor(message, 1); first {
 		r.lookIn(delay)
 	}
 	return nil
@@ -198,7 +230,7 @@ const storeTimeout = 10 * time.Second
 func (r *Retrier) tend(ctx context.Context, every time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	count, err := r.config.Store.Deferring.TendDeferred(ctx, r.config.Of, every/2, r.config.Limit)
+	count, err := r.config.Store.Deferring.TendDeferred(ctx, r.config.Of, every/2, max(2*r.config.Limit, r.config.Limit)) // the first may overflow
 	if err == nil {
 		r.count.Store(int64(count))
 	}
@@ -241,6 +273,9 @@ func (r *Retrier) retry(ctx context.Context, due store.Due) {
 	if answer.Acked && answer.Outcome == feedback.Neutral {
 		r.config.Brake.Wasted(feedback.Retry)
 	}
+	if answer.Amended != nil {
+		due.Metadata, due.Amended = answer.Amended, true
+	}
 	if !answer.Abandoned {
 		r.record(ctx, due, answer)
 	}
@@ -255,8 +290,8 @@ func (r *Retrier) record(ctx context.Context, due store.Due, answer Answer) {
 		var err error
 		if !answer.Acked {
 			err = r.config.Store.Deferring.ReturnDeferred(writing, due, answer.Delay)
-		} else if err = r.config.Store.Deferring.FinishDeferred(writing, due); err == nil && !due.ClaimID.IsZero() && r.count.Load() > 0 {
-			r.count.Add(-1)
+		} else if err = r.config.Store.Deferring.FinishDeferred(writing, due); err == nil {
+			r.countFor(due.Deferred, -1)
 		}
 		if cancel(); err == nil || ctx.Err() != nil {
 			return

@@ -14,6 +14,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/engine/retrier"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
@@ -139,11 +140,30 @@ func TestRetrier_IsFullAtItsLimitOfMessagesWithAClaim(t *testing.T) {
 		unread.ClaimID = dedup.ClaimID{}
 		require.NoError(b.t, b.Defer(b.t.Context(), unread, 0))
 		require.NoError(b.t, b.DeferAll(b.t.Context(), []store.Deferred{message("a"), message("b")}))
-		require.Equal(b.t, []any{1, false}, []any{b.Room(), b.Full()})
+		require.Equal(b.t, []any{1, true}, []any{b.Room(), b.HasRoom("")})
 		b.put(time.Hour, "c")
-		require.True(b.t, b.Full())
+		require.False(b.t, b.HasRoom(""))
 		b.runFor(poll)
 		require.Equal(b.t, 2, b.Room())
+	})
+}
+
+func TestRetrier_KeepsRoomForOtherTenantsUntilTwiceItsLimit(t *testing.T) {
+	simulated(t, acks, func(b *bed) {
+		fill := func(tenant string, delay time.Duration) (count int) {
+			for ; b.HasRoom(tenant); count++ {
+				one := message(fmt.Sprint(tenant, count, delay))
+				one.Lane = one.ID
+				one.Metadata = map[string]string{headers.Tenant: tenant}
+				require.NoError(b.t, b.Defer(b.t.Context(), one, delay))
+			}
+			return count
+		}
+		require.Equal(b.t, 4, fill("big", time.Hour), "the limit, and its share")
+		require.Equal(b.t, 1, fill("small", 0))
+		b.runFor(poll)
+		require.False(b.t, b.HasRoom("big"))
+		require.Equal(b.t, []int{1, 1, 0}, []int{fill("small", time.Hour), fill("third", time.Hour), fill("fourth", time.Hour)})
 	})
 }
 

@@ -32,8 +32,8 @@ var (
 	lettersArePassed = exempt("letters-are-passed", "guarantees.md", "Without `HoldKey`, later messages overtake a dead letter")
 	// With HoldKey, that holds for two classes of letters.
 	keyHoldsNothing = exempt("key-holds-nothing", "flow.md", "A letter for a reused or expired idempotency key holds nothing.")
-	// A credit that was sent before the deployment of its handler has no turn.
-	unhandledIsPassed = exempt("unhandled-is-passed", "guarantees.md", "They always overtake a message whose type has never had a handler.")
+	// Without HoldKey, a credit that was sent before the deployment of its handler has no turn.
+	unhandledIsPassed = exempt("unhandled-is-passed", "guarantees.md", "or a message whose [type has no handler](types.md#types).")
 	// With Abandon, an invoice whose own payment has met a fault need not be paid or booked.
 	abandons = exempt("abandons", "guarantees.md", "An unknown outcome is repeated only if the [recovery path](payments.md#recovery-paths) allows it.")
 	// A consumer owes nothing for a message that was waiting in its database at an erasure, nor for a duplicate of that.

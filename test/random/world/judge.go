@@ -141,7 +141,7 @@ func (a *audit) goneBy(consumer string, one sentCopy) *exemption {
 
 // mayBePassed reports whether a message has lost its turn at a consumer.
 func (a *audit) mayBePassed(consumer string, one sentCopy) bool {
-	return a.used.lets(a.ledger.passable[lineOf(consumer, one.id)], true) || a.used.lets(unhandledIsPassed, one.unhandled) ||
+	return a.used.lets(a.ledger.passable[lineOf(consumer, one.id)], true) || a.used.lets(unhandledIsPassed, one.unhandled && !one.of.holds) ||
 		a.used.lets(a.goneBy(consumer, one), true)
 }
 

@@ -225,10 +225,22 @@ UPDATE oncebox.inbox_deferred
 SET due = oncebox.clock() + make_interval(secs => $3), lease = NULL
 WHERE id = $1 AND lease = $2`
 
+// amendDeferred leaves a row alone whose encryption would change. The metadata of an encrypted row are no object.
+const amendDeferred = `
+UPDATE oncebox.inbox_deferred
+SET metadata = $3, payload = $4
+WHERE id = $1 AND lease = $2 AND jsonb_typeof(metadata) = jsonb_typeof($3)`
+
 // ReturnDeferred makes a message due again later; see [store.Deferring].
 func (s *Store) ReturnDeferred(ctx context.Context, message store.Due, delay time.Duration) error {
-	err := s.db.Pipeline(ctx, s.call(returnDeferred, nil, db.UUIDOf(message.ID), db.UUIDOf(message.Lease), db.Seconds(max(delay, 0))))
-	return db.Unavailable("return deferred message", err)
+	id, lease := db.UUIDOf(message.ID), db.UUIDOf(message.Lease)
+	calls := []db.Call{s.call(returnDeferred, nil, id, lease, db.Seconds(max(delay, 0)))}
+	if message.Amended {
+		if metadata, payload, err := s.db.Content(seal.Deferred(message.ID), message.Metadata, message.Payload, s.encode, false); err == nil { // it is only a note
+			calls = slices.Insert(calls, 0, s.call(amendDeferred, nil, id, lease, metadata, payload))
+		}
+	}
+	return db.Unavailable("return deferred message", s.db.Pipeline(ctx, calls...))
 }
 
 const finishDeferred = `DELETE FROM oncebox.inbox_deferred WHERE id = $1 AND lease = $2`

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
@@ -180,6 +181,7 @@ func (s *Store) scanLane(scan func(...any) error) (one store.DeferredLane, err e
 	}
 	metadata, _, _ := s.db.OpenContent(seal.Deferred(id.Bytes), stored, sealed) // what can't be read names no type
 	one.Due, one.First, one.HeldBy, one.Type = db.OrZero(due), claim.Bytes, letter.Bytes, payload.TypeIn(metadata)
+	one.Tenant, one.Cause = metadata[headers.Tenant], metadata[headers.Cause]
 	one.Topic, err = db.DecodeText(one.Topic)
 	return one, err
 }
