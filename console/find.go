@@ -44,7 +44,7 @@ func (v *visit) find(ctx context.Context) error {
 	case len(answer.Matches) == 0:
 		title = "No results, which proves nothing"
 	}
-	return v.show(ctx, "find", page{Title: title, Commands: []string{"printf KEY | " + v.command("story")}, Body: answer})
+	return v.show(ctx, "find", page{Title: title, Commands: []string{triage.PrintKey + " | " + v.command("story")}, Body: answer})
 }
 
 // linkTo returns the page of a match.

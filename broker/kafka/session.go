@@ -17,8 +17,8 @@ const sessionTimeout = 12 * time.Second
 // sessionTimeoutFor returns that of a service, or zero for the subscriber's default. A static member keeps the default, within which it
 // restarts without a rebalance.
 //
-// The broker's lower limit can be read only with a right to the cluster. But it checks the timeout of a request to join before it looks for
-// the member, so a member that it does not know finds out, and changes nothing.
+// The broker's lower limit can be read only with a right to the cluster. But it checks the timeout of a request to join before it looks at
+// the protocols or for the member, so a member that it does not know finds out, and changes nothing.
 func (c *connection) sessionTimeoutFor(ctx context.Context, group string) time.Duration {
 	options := append(slices.Clone(c.config.Subscriber.Options), kgo.SeedBrokers(c.config.Subscriber.Brokers...))
 	lazy, err := kgo.NewClient(options...) // only a client shows what its options have set
@@ -40,7 +40,7 @@ func (c *connection) sessionTimeoutFor(ctx context.Context, group string) time.D
 		}
 		return kerr.ErrorForCode(answer.ErrorCode)
 	})
-	if errors.Is(err, kerr.UnknownMemberID) {
+	if errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.InconsistentGroupProtocol) {
 		return sessionTimeout
 	}
 	return 0

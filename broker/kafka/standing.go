@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncebox/oncebox/internal/horizon"
@@ -53,6 +54,9 @@ func (c *connection) findStanding(ctx context.Context, group, topic string, last
 		found.Risks = []string{"its topic has one replica in a cluster"}
 	case replicas > 2 && settings["min.insync.replicas"] == "1":
 		found.Risks = []string{"its topic has min.insync.replicas=1, so a confirmed message may be on one broker only"}
+	}
+	if strings.Contains(settings["cleanup.policy"], "compact") { // https://kafka.apache.org/documentation/#compaction
+		found.Risks = append(found.Risks, "its topic is compacted, so a later record with the same key may replace an unread one, which is not reported")
 	}
 	mostBytes, _ := strconv.ParseFloat(settings["retention.bytes"], 64)
 	var gaps []string
@@ -115,13 +119,19 @@ func (c *connection) peek(ctx context.Context, topic kadm.TopicDetail, partition
 		return stamp, 0
 	}
 	var batch kmsg.RecordBatch
-	const format, brokersTime = 2, 1 << 3 // https://kafka.apache.org/documentation/#recordbatch
+	const format, brokersTime, deleteHorizon = 2, 1 << 3, 1 << 6 // https://kafka.apache.org/documentation/#recordbatch
 	if batch.ReadFrom(answer.Topics[0].Partitions[0].RecordBatches) != nil || batch.Magic != format {
 		return stamp, 0
 	}
 	millis := batch.FirstTimestamp
 	if batch.Attributes&brokersTime != 0 {
 		millis = batch.MaxTimestamp
+	} else if batch.Attributes&deleteHorizon != 0 { // the cleaner has put there when the batch's tombstones may go (KIP-534)
+		options := kgo.ProcessFetchPartitionOpts{KeepControlRecords: true, Offset: offset}
+		read, _ := kgo.ProcessFetchPartition(options, &answer.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
+		if millis = 0; len(read.Records) > 0 {
+			millis = read.Records[0].Timestamp.UnixMilli()
+		}
 	}
 	if millis > 0 {
 		stamp = time.UnixMilli(millis)

@@ -26,7 +26,7 @@ func (c *connection) Rewind(ctx context.Context, group, topic string, to horizon
 	if begins.Time = to.Time; sequence > about.State.LastSeq && about.State.Msgs > 0 {
 		begins.Time = about.State.LastTime.Add(time.Nanosecond)
 	} else if sequence > 0 {
-		if stamp := c.stampAt(ctx, stream, topic, sequence); !stamp.IsZero() {
+		if stamp, _ := c.firstFrom(ctx, stream, topic, sequence); !stamp.IsZero() {
 			begins.Time = stamp
 		}
 	}
@@ -46,7 +46,7 @@ func (c *connection) Rewind(ctx context.Context, group, topic string, to horizon
 		if _, err := stream.ResetConsumerToSequence(resetting, group, sequence); err == nil { // it takes NATS 2.14, and a right
 			return begins, nil
 		}
-	} else if oldest := c.stampAt(ctx, stream, topic, held.AckFloor.Stream+1); !oldest.IsZero() && oldest.Before(begins.Time) {
+	} else if oldest, _ := c.firstFrom(ctx, stream, topic, held.AckFloor.Stream+1); !oldest.IsZero() && oldest.Before(begins.Time) {
 		return begins, nil
 	}
 	return begins, remake(ctx, stream, held.Config, sequence, begins.Time)

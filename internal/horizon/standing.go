@@ -41,6 +41,8 @@ type Gap struct {
 	Where string
 	// Doubtful means that the positions may have had no message for this group. If it has kept up, they had none.
 	Doubtful bool
+	// Unsure counts deleted positions of which nobody can know whether they had a message for this group. They are no loss.
+	Unsure int64
 	// Remade means that the topic is another one of the same name. Nobody can count what that has cost.
 	Remade bool
 }
@@ -61,6 +63,10 @@ type Mark struct {
 	Last   int64     `json:"last,omitempty"`
 	At     time.Time `json:"at,omitzero"`
 	Stuck  bool      `json:"stuck,omitempty"`
+	// These are for a topic that shares its positions with others: that of its oldest unread message or 0, and how many messages
+	// the others have, or nil.
+	Own    int64  `json:"own,omitempty"`
+	Others *int64 `json:"others,omitempty"`
 
 	// The caller sets these. Paused means that no handler has started since. Starting means that the caller has not subscribed yet, and
 	// Unclean that the last process to look has not stopped in order, unless it still runs.

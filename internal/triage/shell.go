@@ -24,6 +24,9 @@ func CommandOn(st *roles.Store, arguments ...string) string {
 	return st.Advising.Command(arguments...)
 }
 
+// PrintKey is the start of a line that gives a key to a command. As the format itself, a key would lose its % and \.
+const PrintKey = "printf %s 'KEY'"
+
 var plainWord = regexp.MustCompile(`^[\w.:/-]+$`)
 
 // Quoted quotes a word for the shell, if necessary.

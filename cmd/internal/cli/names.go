@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/stored/typedkey"
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -58,7 +59,7 @@ func (k *KeyFlags) Explain(ctx context.Context, s *Session, args []string, err e
 
 // ByKeyOrID is the help text on identifying a claim.
 const ByKeyOrID = "Pass the claim id, as shown in logs, or send the key on standard input:\n" +
-	"  printf 'order-1' | oncebox %s --consumer billing --type OrderPlaced\n" +
+	"  printf %%s 'order-1' | oncebox %s --consumer billing --type OrderPlaced\n" +
 	"Leave --type out if the consumer has its own Key, as on a router."
 
 // KeyFlags are what a claim id is made of, besides the key.
@@ -133,7 +134,7 @@ func (k *KeyFlags) ClaimOr(command *cobra.Command, args []string) (dedup.ClaimID
 func ClaimNamed(text string) (dedup.ClaimID, error) {
 	id, err := dedup.ParseClaimID(text)
 	if err != nil {
-		return id, WrongUse("the argument is not a claim id, which is a UUID; a key is never an argument: `printf KEY | oncebox story` finds it, and `oncebox keys id` gives its claim id")
+		return id, WrongUse("the argument is not a claim id, which is a UUID; a key is never an argument: `%s | oncebox story` finds it, and `oncebox keys id` gives its claim id", triage.PrintKey)
 	}
 	return id, nil
 }
@@ -157,12 +158,12 @@ func ReadKey(command *cobra.Command, scope, at string) (dedup.Key, error) {
 	if len(bytes.TrimSpace(rest)) > 0 {
 		PageOf(command).Note("standard input has more than one line: only the first is taken, as the key")
 	}
-	key := dedup.Key{Scope: scope, ID: strings.TrimRight(line, "\r\n")}
-	if _, err := key.Canonical(); err != nil { // a user's name, and not yet its scope
+	key := dedup.Key{Scope: scope, ID: strings.Trim(strings.TrimPrefix(line, "\ufeff"), " \t\r\n")} // no key has these
+	if _, err := key.Canonical(); err != nil {                                                      // a user's name, and not yet its scope
 		key.Scope = dedup.ScopeOf(scope)
 	}
 	if key.ID == "" {
-		return dedup.Key{}, fmt.Errorf("no key on standard input; use: printf 'order-1' | %s --consumer billing", command.CommandPath())
+		return dedup.Key{}, fmt.Errorf("no key on standard input; use: printf %%s 'order-1' | %s --consumer billing", command.CommandPath())
 	}
 	if at != "" {
 		if key.At, err = time.Parse(time.RFC3339Nano, at); err != nil {

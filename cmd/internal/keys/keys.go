@@ -33,7 +33,7 @@ func idCommand() *cobra.Command {
 		Short: "Compute the claim id of a key, which logs and tables show",
 		Long: "Compute the claim id of a key, which logs and tables show.\n\n" +
 			"The key is read as one line from standard input, to keep it out of the shell's history:\n" +
-			"  printf 'order-1' | oncebox keys id --consumer billing --type OrderPlaced\n" +
+			"  printf %s 'order-1' | oncebox keys id --consumer billing --type OrderPlaced\n" +
 			"Leave --type out if the consumer has its own Key, as on a router.",
 		Args: cli.NoArguments,
 		RunE: func(command *cobra.Command, _ []string) error {

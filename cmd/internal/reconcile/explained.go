@@ -38,7 +38,9 @@ func readExplanations(file string, export *compare.Export, mayCreate bool) (expl
 		return e, fmt.Errorf("there is no file %s: check the path. If nothing is explained yet, leave the flag out or create an empty file", file)
 	case err != nil:
 		return e, err
-	case !about.Mode().IsRegular() || about.Size() > maxExplainedBytes:
+	case !about.Mode().IsRegular():
+		return e, errors.New("not a regular file: IDs are added to it, so it can't be a pipe or a folder")
+	case about.Size() > maxExplainedBytes:
 		return e, fmt.Errorf("not a file of at most %d bytes", maxExplainedBytes)
 	}
 	text, err := os.ReadFile(file)

@@ -189,7 +189,7 @@ func showSagaCommand() *cobra.Command {
 		Use: "show [instance]", Short: "Show an instance's status, its history and the possible decisions", Args: oneSaga,
 		Long: "Show an instance's status, its history and the possible decisions.\n\n" +
 			"Pass the instance id, as shown in logs, or send the key that started it on standard input:\n" +
-			"  printf 'order-1' | oncebox saga show --saga checkout\n\n" +
+			"  printf %s 'order-1' | oncebox saga show --saga checkout\n\n" +
 			"The saga's data may include personal data, and is shown only with --data.",
 	}
 	flags := command.Flags()

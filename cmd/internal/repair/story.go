@@ -57,7 +57,7 @@ func StoryCommand() *cobra.Command {
 			"Send the key on standard input, which keeps it out of the list of processes. Every consumer and\n" +
 			"type is searched, and the answer says where a search can't be sure. Or pass a claim id from the log.\n" +
 			"The exit status is 1 if nothing is found.",
-		Example: "  printf 17 | oncebox story\n  printf 17 | oncebox story --consumer billing --scope acme   # of one tenant",
+		Example: "  printf %s '17' | oncebox story\n  printf %s '17' | oncebox story --consumer billing --scope acme   # of one tenant",
 	}
 	of.Add(command)
 	command.Flags().Lookup("consumer").Usage = "search only this consumer or saga"

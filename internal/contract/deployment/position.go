@@ -228,6 +228,10 @@ func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, 
 	if c.Intake != nil && why != stopped {
 		process.Finished = c.finishedShare(ctx, look)
 	}
+	if unsure := look.Gap.Unsure; unsure > 0 && !look.KeptUp && !fact.IsCurrent(now) {
+		c.Logger.WarnContext(ctx, "the broker has deleted messages while no process ran, and can't tell whether any was for this consumer", "consumer", c.Name,
+			"topic", c.Terms.Topic, "deleted", unsure, "next", "compare your books with the producer's; a stream for this subject alone would show a loss")
+	}
 	gap := fact.Enter(look)
 	fact.SetReader(process, why != starting && why != stopped)
 	fact.Sagas = c.sagas(fact.Sagas, now)

@@ -1,11 +1,14 @@
 package search
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 	"strings"
+
+	"golang.org/x/text/unicode/norm"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/contract"
@@ -125,10 +128,15 @@ var bare = regexp.MustCompile(`^#? *(?:0*(\d+)(?:\.0+)?|(.+))$`)
 
 // otherSpellings returns what a person may have meant by a text.
 func otherSpellings(text string) []string {
-	plain := bare.ReplaceAllString(text, "$1$2")
-	all := []string{plain, strings.ToLower(plain), strings.ToUpper(plain)}
+	plain := strings.Trim(text, "\"'`“”„‘’«»")
+	if unquoted := ""; json.Unmarshal([]byte(text), &unquoted) == nil { // as jq prints it
+		plain = unquoted
+	}
+	all := []string{plain, norm.NFC.String(plain), norm.NFD.String(plain)}
+	plain = bare.ReplaceAllString(plain, "$1$2")
+	all = append(all, plain, strings.ToLower(plain), strings.ToUpper(plain))
 	slices.Sort(all)
-	return slices.DeleteFunc(slices.Compact(all), func(one string) bool { return one == text })
+	return slices.DeleteFunc(slices.Compact(all), func(one string) bool { return one == text || one == "" })
 }
 
 var uuid = regexp.MustCompile(`^\{?([[:xdigit:]]{8})-?([[:xdigit:]]{4})-?([[:xdigit:]]{4})-?([[:xdigit:]]{4})-?([[:xdigit:]]{12})\}?$`)

@@ -249,6 +249,103 @@ func TestLoss_FromTheMiddleOfAStreamIsReported(t *testing.T) {
 	b.start(role{Name: billing}).says("up to 1 message unread")
 }
 
+// sharedBed has a stream with a second subject, which another durable reads. other publishes to that, and acks.
+func sharedBed(t *testing.T, config jetstream.StreamConfig) (b *bed, other func(count int)) {
+	t.Helper()
+	b = setup(t, onNATS)
+	conn, err := nats.Connect(brokers.Environment().NATS)
+	require.NoError(t, err)
+	t.Cleanup(conn.Close)
+	js, err := jetstream.New(conn)
+	require.NoError(t, err)
+	require.NoError(t, js.DeleteStream(t.Context(), b.topic()))
+	config.Name, config.Subjects = b.topic(), []string{b.topic(), b.topic() + "_other"}
+	stream, err := js.CreateStream(t.Context(), config)
+	require.NoError(t, err)
+	durable, err := stream.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "other", FilterSubject: config.Subjects[1]})
+	require.NoError(t, err)
+	return b, func(count int) {
+		for range count {
+			_, err := js.Publish(t.Context(), config.Subjects[1], nil)
+			require.NoError(t, err)
+			msg, err := durable.Next()
+			require.NoError(t, err)
+			require.NoError(t, msg.DoubleAck(t.Context()))
+		}
+	}
+}
+
+const unsureLine = "can't tell whether any was for this consumer"
+
+func TestLoss_IsNotTheDeletionOfAnotherSubject(t *testing.T) {
+	t.Parallel()
+	for name, config := range map[string]jetstream.StreamConfig{
+		"work queue":             {Retention: jetstream.WorkQueuePolicy},
+		"interest":               {Retention: jetstream.InterestPolicy},
+		"work queue with an age": {Retention: jetstream.WorkQueuePolicy, MaxAge: 24 * time.Hour},
+		"size":                   {MaxMsgs: 10},
+		"size of each subject":   {MaxMsgsPerSubject: 4},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b, other := sharedBed(t, config)
+			r := role{Name: billing}
+			p := b.start(r)
+			b.send(3)
+			b.handlesFrom(billing, 1)
+			p.stop()
+			other(20)
+			b.send(4)
+			p = b.start(r)
+			b.handlesFrom(billing, 1)
+			b.pause(p)
+			other(20)
+			p.stop()
+			b.start(r).stop()
+			require.False(t, b.fact(billing).Loss.Exists())
+			isLimited := config.MaxAge+time.Duration(config.MaxMsgs+config.MaxMsgsPerSubject) > 0
+			require.Equal(t, isLimited, strings.Contains(p.String(), "has a limit and other subjects"), p.String())
+			require.True(t, isLimited || !strings.Contains(p.String(), unsureLine))
+		})
+	}
+}
+
+func TestLoss_ByALimitOfEachSubjectIsReported(t *testing.T) {
+	b, other := sharedBed(t, jetstream.StreamConfig{MaxMsgsPerSubject: 10})
+	other(1)
+	b.history(role{Name: billing}, 3).stop()
+	b.send(30)
+	other(2)
+	b.start(role{Name: billing}).says("up to 20 messages unread")
+}
+
+func TestLoss_OnASharedStreamIsReportedIfAProcessHasSeenTheMessage(t *testing.T) {
+	t.Parallel()
+	for name, config := range map[string]jetstream.StreamConfig{"size": {MaxMsgs: 10}, "size of each subject": {MaxMsgsPerSubject: 3}} {
+		t.Run(name, func(t *testing.T) {
+			b, other := sharedBed(t, config)
+			other(3)
+			p := b.history(role{Name: billing}, 2)
+			b.pause(p)
+			p.stop()
+			b.send(3)
+			b.start(role{Name: billing}).stop()
+			require.False(t, b.fact(billing).Loss.Exists())
+			b.send(3)
+			other(6)
+			b.start(role{Name: billing}).says(lossLine)
+		})
+	}
+}
+
+func TestLoss_ThatNobodyCanKnowIsAWarning(t *testing.T) {
+	b, other := sharedBed(t, jetstream.StreamConfig{MaxMsgs: 10})
+	b.history(role{Name: billing}, 3).stop()
+	b.send(2)
+	other(10)
+	b.start(role{Name: billing}).says(unsureLine)
+	require.False(t, b.fact(billing).Loss.Exists())
+}
+
 func TestLoss_OnPostgresIsNoRowThatIsOpenOrRolledBack(t *testing.T) {
 	b := setup(t, onPostgres)
 	insert := `INSERT INTO public.watermill_` + b.topic() + ` (uuid, payload, metadata, transaction_id) VALUES ('x', '{"Number":5,"Account":1,"Version":1}', '{}', pg_current_xact_id())`
