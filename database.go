@@ -61,6 +61,8 @@ type database struct {
 	config postgres.Config
 	pool   *pgxpool.Pool // nil on database/sql
 	owned  bool          // the service closes the pool
+	// share is the size of the pool if package shards has limited that, and otherwise 0.
+	share int32
 	// backend is set instead of the others for a store that is not Postgres.
 	backend preparer
 	// sql is nil unless the store is on database/sql.
@@ -81,6 +83,7 @@ const defaultConnections = 16
 // one. For another schema than "oncebox", or to use the pool yourself, see [Pool].
 //
 // If dsn is the Address of a database that package shards runs, new consumers and sagas get its name as their namespace.
+// The pool is then no larger than that database's share of the connections, unless dsn sets its size.
 func Postgres(dsn string) Database[pgx.Tx] {
 	return onPgx(func(service Config) (database, error) {
 		if dsn == "" {
@@ -90,17 +93,21 @@ func Postgres(dsn string) Database[pgx.Tx] {
 		if err != nil { // it may show the password
 			return database{}, errors.New("its address can't be parsed, or names a file that is missing; it is like postgres://localhost/shop")
 		}
+		shard := namespace.At(dsn)
+		var share int32
 		if !strings.Contains(dsn, "pool_max_conns") {
-			config.MaxConns = max(defaultConnections, config.MinConns)
+			if config.MaxConns = max(defaultConnections, config.MinConns); shard.Connections > 0 && shard.Connections < config.MaxConns {
+				share = max(shard.Connections, config.MinConns)
+				config.MaxConns = share
+			}
 		}
 		pool, err := pgxpool.NewWithConfig(context.Background(), config)
 		if err != nil {
 			return database{}, err
 		}
-		shard := namespace.At(dsn)
-		namespace.Attach(pool, namespace.Offer{Tell: shard.Tell}) // with a name, it would count as a pool within the budget of shards
+		namespace.Attach(pool, namespace.Offer{Tell: shard.Tell}) // with a name, its consumers would count as sharing their groups
 		opened, err := openPool(pool, postgres.Config{Namespace: shard.Name}, service)
-		opened.owned = true
+		opened.owned, opened.share = true, share
 		return opened, err
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"reflect"
 	"slices"
 	"time"
@@ -275,6 +276,11 @@ func (c *core) settingsOf(name string, recovery *consumer.Recovery) (*Settings, 
 	settings.sameGroup = settings.Group == "" && c.db.pool != nil && namespace.Of(c.db.pool).Name != ""
 	settings.Group = cmp.Or(settings.Group, name)
 	settings.Logger, settings.Tracer = cmp.Or(settings.Logger, c.config.Logger), cmp.Or(settings.Tracer, c.config.Tracer)
+	if share := int(c.db.share); recovery == nil && share > 0 && settings.Concurrency > share && settings.Concurrency <= defaultConnections { // else it is refused
+		const text = "Concurrency is cut to the database's share of the connections"
+		c.warned.Log(context.Background(), settings.Logger, slog.LevelWarn, text+name, text, "consumer", name, "share", share, "next", "raise Connections in shards.Config")
+		settings.Concurrency = share
+	}
 	settings.OnEvent = both(c.monitor.ofConsumer(name), settings.OnEvent)
 	var wrong []error
 	if settings.Name != name {

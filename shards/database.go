@@ -59,7 +59,7 @@ func (d Database) Pool(ctx context.Context) (*pgxpool.Pool, error) {
 
 // offer is what a store on this database learns of it.
 func (d Database) offer(ctx context.Context) namespace.Offer {
-	offer := namespace.Offer{Name: d.Name}
+	offer := namespace.Offer{Name: d.Name, Connections: d.Connections}
 	if all, is := ctx.Value(namespacesKey{}).(*namespaces); is {
 		offer.Tell = func(ctx context.Context, consumer, has string) { all.note(ctx, d.Name, consumer, has) }
 	}

@@ -15,6 +15,8 @@ import (
 type Offer struct {
 	// Name is the namespace for consumers and sagas that are new in the database.
 	Name string
+	// Connections is the database's share of the process's budget, or 0.
+	Connections int32
 	// Tell is called with the namespace that each of them has, which may be an earlier one. It may be nil, and must
 	// not refer to the pool.
 	Tell func(ctx context.Context, consumer, namespace string)

@@ -313,9 +313,10 @@ func TestLoss_ByALimitOfEachSubjectIsReported(t *testing.T) {
 	b, other := sharedBed(t, jetstream.StreamConfig{MaxMsgsPerSubject: 10})
 	other(1)
 	b.history(role{Name: billing}, 3).stop()
-	b.send(30)
+	sent := b.send(30)
 	other(2)
-	b.start(role{Name: billing}).says("up to 20 messages unread")
+	b.start(role{Name: billing}).says(lossLine)
+	require.EqualValues(t, sent-10, b.fact(billing).Loss.Count)
 }
 
 func TestLoss_OnASharedStreamIsReportedIfAProcessHasSeenTheMessage(t *testing.T) {
