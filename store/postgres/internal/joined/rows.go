@@ -28,6 +28,8 @@ type columns struct {
 	types []*sql.ColumnType
 	// open has the types until they are asked for, which they rarely are.
 	open *sql.Rows
+	// row is the current one.
+	row []driver.Value //nolint:unused // from Go 1.27 on
 }
 
 func columnsOf(open *sql.Rows) columns {
