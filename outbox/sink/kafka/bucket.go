@@ -26,6 +26,7 @@ type bucket struct {
 	key    string // of its record of numbers
 	// client is its producer, which connects when it is first used. shared is the client of all buckets.
 	client, shared *kgo.Client
+	terms          *topicTerms
 
 	// fence is nil if the producer was readied at the takeover.
 	fence *fence
@@ -42,7 +43,7 @@ type bucket struct {
 	committing bool
 }
 
-func newBucket(config Config, shared *kgo.Client, from outbox.Takeover) (*bucket, error) {
+func newBucket(config Config, shared *kgo.Client, terms *topicTerms, from outbox.Takeover) (*bucket, error) {
 	key, id := fmt.Sprintf("%s/%d", from.Origin, from.Bucket), fmt.Sprintf("%s-%s-%d", config.IDPrefix, from.Origin, from.Bucket)
 	client, err := kgo.NewClient(config.unbounded().producing(
 		kgo.ManualFlushing(), // or the first records are sent alone; a request costs as much as hundreds of records
@@ -53,7 +54,7 @@ func newBucket(config Config, shared *kgo.Client, from outbox.Takeover) (*bucket
 	if err != nil {
 		return nil, fmt.Errorf("open producer: %w", err)
 	}
-	return &bucket{config: config, epoch: from.Epoch, number: from.Bucket, id: id, key: key, client: client, shared: shared, numbers: make(numbers)}, nil
+	return &bucket{config: config, epoch: from.Epoch, number: from.Bucket, id: id, key: key, client: client, shared: shared, terms: terms, numbers: make(numbers)}, nil
 }
 
 // publish sends the page's messages that are not published yet.
@@ -72,8 +73,44 @@ func (b *bucket) publish(ctx context.Context, page outbox.Page) []error {
 			messages, places = append(messages, one), append(places, i)
 		}
 	}
-	for i, err := range b.send(ctx, messages, page.Round) {
+	for i, err := range b.sendApart(ctx, messages, page.Round) {
 		results[places[i]] = err
+	}
+	return results
+}
+
+// sendApart sends first what is beyond doubt, then each key's first message that may be refused, and then the rest of those keys.
+func (b *bucket) sendApart(ctx context.Context, messages []store.Outgoing, round int64) []error {
+	doubts := b.terms.doubted(ctx, messages, b.config.Topic)
+	if doubts == nil {
+		return b.send(ctx, messages, round)
+	}
+	var steps [3][]int
+	behind := make(map[string]bool)
+	for i, one := range messages {
+		step := 0
+		if behind[one.Key] {
+			step = 2
+		} else if doubts[i] {
+			step, behind[one.Key] = 1, one.Key != ""
+		}
+		steps[step] = append(steps[step], i)
+	}
+	results := all(messages, outbox.ErrNotTried)
+	var before []store.Outgoing
+	var failed []error
+	for _, step := range steps {
+		if b.dirty {
+			break
+		}
+		some := make([]store.Outgoing, len(step))
+		for i, at := range step {
+			some[i] = messages[at]
+		}
+		before, failed = append(before, some...), append(failed, b.sendBehind(ctx, before, failed, some, round)...)
+		for i, at := range step {
+			results[at] = failed[len(failed)-len(step)+i]
+		}
 	}
 	return results
 }
@@ -164,7 +201,9 @@ func (b *bucket) commit(ctx context.Context, messages []store.Outgoing, known nu
 			refused[i] = errStuck
 			continue
 		}
-		refused[i] = classify(answer, records[i].Topic)
+		if refused[i] = classify(answer, records[i].Topic); ofBatch(answer) || oneOf(answer, ofRights) || remade(answer) {
+			b.terms.forget(records[i].Topic)
+		}
 		if errors.Is(refused[i], outbox.ErrOutage) {
 			return nil, b.over(answer)
 		}

@@ -11,8 +11,8 @@
 // of which the sink warns if the message has a key. The broker judges the size of a record, after compression.
 //
 // Kafka rejects whole batches, so one oversized message fails all others in its batch. [Sink] resends each of them in
-// its own batch, and uses only that result. [Transactional] bisects the page to isolate the message. This makes a topic
-// slow if its max.message.bytes is below the client's batch size of 1 MB: set kgo.ProducerBatchMaxBytes in Options.
+// its own batch, and uses only that result. [Transactional] first sends what the topics' settings are sure to take, and
+// bisects the rest to isolate the message. This makes a topic slow if its max.message.bytes is below the client's batch size of 1 MB: set kgo.ProducerBatchMaxBytes in Options.
 //
 // # Failures
 //

@@ -64,9 +64,11 @@ func (c Config) records(messages []store.Outgoing) []kgo.Record {
 	return records
 }
 
+// The most bytes that the format adds.
+const perBatch, perRecord, perHeader = 128, 40, 10
+
 // portion returns how many of the first records surely fit into one batch, or 1 if the first does not.
 func portion(records []kgo.Record) int {
-	const perBatch, perRecord, perHeader = 128, 40, 10 // bytes at most
 	size := perBatch
 	for i := range records {
 		size += perRecord + len(records[i].Key) + len(records[i].Value)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncebox/oncebox/outbox"
@@ -16,6 +17,7 @@ type Transactional struct {
 	forRelay
 	config Config
 	shared *kgo.Client
+	terms  *topicTerms
 
 	mu      sync.Mutex
 	buckets map[place]*bucket
@@ -55,7 +57,8 @@ func NewTransactional(ctx context.Context, config Config) (*Transactional, error
 		}
 		return nil, err
 	}
-	return &Transactional{forRelay: to, config: config, shared: shared, buckets: make(map[place]*bucket), used: make(map[place]bool)}, nil
+	terms := &topicTerms{admin: kadm.NewClient(shared), known: make(map[string]terms)}
+	return &Transactional{forRelay: to, config: config, shared: shared, terms: terms, buckets: make(map[place]*bucket), used: make(map[place]bool)}, nil
 }
 
 // Resume fences the bucket's former owner; see [outbox.Resumer]. What that one has published last is read before the first page.
@@ -68,7 +71,7 @@ func (t *Transactional) Resume(ctx context.Context, from outbox.Takeover) error 
 	if former != nil {
 		former.client.Close()
 	}
-	taken, err := newBucket(t.config, t.shared, from)
+	taken, err := newBucket(t.config, t.shared, t.terms, from)
 	if err != nil {
 		return err
 	}

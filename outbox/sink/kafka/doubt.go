@@ -1,0 +1,111 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/oncebox/oncebox/store"
+)
+
+// A refusal aborts its transaction. The other records are then sent again, and a reader that shows aborted records gets them twice.
+// So records that their topic's settings may refuse have a transaction of their own. The broker still decides about them.
+
+// terms is what a topic takes. The zero value doubts nothing.
+type terms struct {
+	asked time.Time
+	// closed means that it is missing, or may not be written to. needsKey means that it is compacted.
+	closed, needsKey bool
+	// largest is its max.message.bytes, or 0.
+	largest int
+}
+
+// termsLast is how long terms are relied on, unless a record is refused.
+const termsLast = time.Minute
+
+// topicTerms keeps the terms of the topics that a sink publishes to. It is safe for concurrent use.
+type topicTerms struct {
+	admin *kadm.Client
+
+	mu    sync.Mutex // held while the broker is asked, so that the buckets ask once
+	known map[string]terms
+}
+
+func (all *topicTerms) of(ctx context.Context, topic string) terms {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if time.Since(all.known[topic].asked) > termsLast {
+		all.known[topic] = all.ask(ctx, topic)
+	}
+	return all.known[topic]
+}
+
+func (all *topicTerms) forget(topic string) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	delete(all.known, topic)
+}
+
+// ask leaves out what the broker does not tell in time, or without a further right.
+func (all *topicTerms) ask(ctx context.Context, topic string) (found terms) {
+	defer func() { found.asked = time.Now() }()
+	if found.closed = topic == "" || len(topic) > longestTopic; found.closed {
+		return found
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	listed, err := all.admin.Metadata(kadm.WithAuthorizedOps(ctx), topic)
+	about := listed.Topics[topic]
+	if found.closed = oneOf(err, ofRights) || err == nil && (about.Err != nil || lacking(about, kadm.OpWrite) != nil); found.closed {
+		return found
+	}
+	if err != nil || lacking(about, kadm.OpDescribeConfigs) != nil {
+		return found
+	}
+	described, _ := all.admin.DescribeTopicConfigs(ctx, topic)
+	one, _ := described.On(topic, nil)
+	for _, setting := range one.Configs {
+		switch setting.Key {
+		case "max.message.bytes":
+			found.largest, _ = strconv.Atoi(setting.MaybeValue())
+		case "cleanup.policy":
+			found.needsKey = strings.Contains(setting.MaybeValue(), "compact")
+		}
+	}
+	return found
+}
+
+// doubted returns for each message whether its topic may refuse it, or nil if that holds for none. Sizes are those before compression.
+func (all *topicTerms) doubted(ctx context.Context, messages []store.Outgoing, topicOf func(string) string) []bool {
+	doubts, takes, sums := make([]bool, len(messages)), make(map[string]terms), make(map[string]int)
+	for i := range messages {
+		one := &messages[i]
+		name := topicOf(one.Topic)
+		topic, known := takes[name]
+		if !known {
+			topic = all.of(ctx, name)
+			takes[name] = topic
+		}
+		size := perRecord + len(one.Key) + len(one.Payload) + perHeader + len(headerUUID) + len(one.ID)
+		for header, value := range one.Headers {
+			size += perHeader + len(header) + len(value)
+		}
+		isSmall := topic.largest > 0 && topic.largest < batchBytes // then a batch of several may exceed it
+		if isSmall {
+			size += sums[name]
+		}
+		if doubts[i] = topic.closed || topic.needsKey && one.Key == "" || perBatch+size > cmp.Or(topic.largest, batchBytes); isSmall && !doubts[i] {
+			sums[name] = size
+		}
+	}
+	if !slices.Contains(doubts, true) {
+		return nil
+	}
+	return doubts
+}
