@@ -39,7 +39,7 @@ func (m *simulation) ledgerOf(onDead consumer.DeadPolicy, freezes bool) *simulat
 
 // heldKeys returns how many there are, and how many messages wait behind them.
 func (m *simulation) heldKeys() [2]int64 {
-	all, err := triage.DeferralsOf(m.t.Context(), roles.Of(m.store))
+	all, err := triage.DeferredKeysOf(m.t.Context(), roles.Of(m.store))
 	require.NoError(m.t, err)
 	return [2]int64{all[0].Held, all[0].Behind}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"regexp"
 	"slices"
 	"time"
 
@@ -197,8 +198,18 @@ func (f failures) Error(_ string, err error, fields watermill.LogFields) {
 		return // the loop gets the error, and decides what follows
 	}
 	cause := triage.Pattern(err.Error())
-	f.tally.Log(context.Background(), f.to, slog.LevelWarn, name+" "+cause, "message has failed, and is retried", "consumer", name, "cause", cause)
+	level, text, about := slog.LevelWarn, "message has failed, and is retried", []any{"consumer", name, "cause", cause}
+	if engine.AsksToWait(err) {
+		level, text = slog.LevelInfo, "message waits, as its handler has asked"
+	}
+	if claim := claimInError.FindStringSubmatch(err.Error()); claim != nil {
+		about = append(about, "claim", claim[1])
+	}
+	f.tally.Log(context.Background(), f.to, level, name+" "+cause, text, about...)
 }
+
+// claimInError is how a consumer begins the error of a delivery.
+var claimInError = regexp.MustCompile(`^consumer \S+: claim ([0-9a-f-]{36}):`)
 
 // lockOrder has strict consumers on database/sql lock the keys of what they publish with an order tag. That driver writes a message at
 // once, so another transaction could commit before it. On pgx the message is written with the COMMIT, and other stores lock by themselves.

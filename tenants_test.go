@@ -148,7 +148,8 @@ func TestTenant_ThatAsksToWaitSetsOffNoBrake(t *testing.T) {
 		m.refuse("big", nil)
 		time.Sleep(time.Hour + time.Minute)
 		require.Equal(t, []int{tried + 150, 150}, []int{m.tries("big"), m.booked("big")})
-		require.NotContains(t, m.log.String(), "all messages")
+		require.NotRegexp(t, "all messages|level=WARN.*(fail|unavailable)", m.log.String())
+		require.Contains(t, m.log.String(), "message waits, as its handler has asked")
 	})
 }
 
@@ -169,6 +170,7 @@ func TestTenant_WhoseMessagesFailIsBrakedAlone(t *testing.T) {
 		require.Contains(t, m.log.String(), feedback.TenantBrakeOn)
 		require.NotContains(t, m.log.String(), feedback.BrakeOn)
 		require.NotContains(t, m.log.String(), "big")
+		require.Regexp(t, `message has failed, and is retried.* claim=[0-9a-f-]{36}`, m.log.String())
 
 		m.refuse("big", nil)
 		time.Sleep(2 * time.Minute)

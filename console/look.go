@@ -48,7 +48,7 @@ func (c *Console) look(ctx context.Context) (look, error) {
 				down, outboxErr = c.unavailableTopics(ctx, l.Outbox)
 			}
 		})
-		if l.Deferrals, err = triage.DeferralsOf(ctx, c.roles); err == nil { // first, since such a message may become a letter
+		if l.Deferrals, err = triage.DeferredKeysOf(ctx, c.roles); err == nil { // first, since such a message may become a letter
 			l.Overview, err = c.store.Overview(ctx)
 		}
 		beside.Wait()

@@ -24,7 +24,8 @@ const (
 	EventStale EventKind = "stale"
 	// EventDeferred: earlier messages of its ordering key are deferred, so it was stored behind them; acked.
 	EventDeferred EventKind = "deferred"
-	// EventBusy: another delivery is working on the intent, or lanes have no room for a leased call; nacked.
+	// EventBusy: another delivery is working on the intent, lanes have no room for a leased call, or the message waits
+	// for its tenant or as its handler has asked; nacked unless it is deferred.
 	EventBusy EventKind = "busy"
 	// EventFailed: the handler failed, or was interrupted; nacked, or deferred and acked.
 	EventFailed EventKind = "failed"

@@ -106,6 +106,11 @@ func isWaiting(err error) bool {
 	return is
 }
 
+// AsksToWait reports whether a handler's error has both marks by which its message waits without having failed.
+func AsksToWait(err error) bool {
+	return dedup.DelayOf(err) > 0 && dedup.ClassOf(err) == dedup.ClassInfrastructure && !errors.Is(err, store.ErrUnavailable)
+}
+
 // Stray returns the error of a message that may be for nobody, such as an event without an instance. It is retried like a failure, but says
 // nothing against the handler: the brake stays off, and it leaves half of the deferral to other messages. retention is for how long an
 // instance is kept after its end.

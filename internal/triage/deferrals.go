@@ -13,11 +13,16 @@ import (
 )
 
 // DeferralsOf returns what the consumers of a store have deferred; nothing if it lacks the role [store.DeferralReader].
-// The lane of a type without a handler is not counted as a key.
-func DeferralsOf(ctx context.Context, st *roles.Store) (all []store.Deferrals, err error) {
+func DeferralsOf(ctx context.Context, st *roles.Store) ([]store.Deferrals, error) {
 	if reader := st.DeferralReader; reader != nil {
-		all, err = reader.Deferrals(ctx)
+		return reader.Deferrals(ctx)
 	}
+	return nil, nil
+}
+
+// DeferredKeysOf is [DeferralsOf] for operators, to whom the lane of a type without a handler is no key.
+func DeferredKeysOf(ctx context.Context, st *roles.Store) ([]store.Deferrals, error) {
+	all, err := DeferralsOf(ctx, st)
 	for i := range all {
 		for _, kept := range keptTypes(ctx, st, all[i]) {
 			one := &all[i]

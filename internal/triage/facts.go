@@ -60,7 +60,7 @@ type Store interface {
 // Gather reads the facts, with the given set of reports, in a few short queries.
 func Gather(ctx context.Context, st *roles.Store, reports store.ReportSet) (f Facts, err error) {
 	// The reads follow the way of a message, which may move meanwhile: deferred, a dead letter, redriven through the outbox.
-	if f.Deferrals, err = DeferralsOf(ctx, st); err != nil {
+	if f.Deferrals, err = DeferredKeysOf(ctx, st); err != nil {
 		return f, err
 	}
 	if f.Whole, err = st.Watched.Overview(ctx); err != nil {

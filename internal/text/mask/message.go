@@ -34,7 +34,7 @@ func Without(pattern string, texts ...string) string {
 		}
 	}
 	return inPattern.ReplaceAllStringFunc(pattern, func(word string) string {
-		if inMessage[word] {
+		if inMessage[word] && word != "a" { // the article says nothing
 			return "#"
 		}
 		return word

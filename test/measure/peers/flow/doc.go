@@ -20,6 +20,8 @@
 //	later   as failing, when one message asks for ten minutes; also without Defer
 //	outage  dead letters when everything fails for 170 s: the most with lanes or Defer, a slash, and those with neither
 //	memory  the peak of the live heap with a million waiting messages and one stuck key, with Defer or without
+//	tenants the throughput of 50 healthy tenants beside 10,000 waiting messages of another, a slash, and beside as many failing
+//	        ones, each over the throughput without that tenant
 //
 // After every turn the rows are compared with what was sent. If a message is lost, doubled or overtaken within its key,
 // the command names the turn and fails.
@@ -35,6 +37,7 @@
 //	steady.go   consumers side by side, and how long their messages wait
 //	failures.go failing, later and outage
 //	memory.go   memory
+//	tenants.go  tenants
 //
 // Run it on a machine that has nothing else to do: make bench/flow. It takes about five minutes.
 package main

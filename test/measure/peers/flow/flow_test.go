@@ -19,6 +19,7 @@ func TestFlow_Runs(t *testing.T) {
 		"-only later -brokers kafka -rate 500 -length 500ms":   `later=\d+\.\d\d`,
 		"-only outage -rate 40 -length 250ms":                  `outage=0/0`,
 		"-only memory -backlog 400":                            `memory=\d+MB`,
+		"-only tenants -rounds 1 -calls 3 -backlog 10000":      `tenants=\d+\.\d\d/\d+\.\d\d`,
 	} {
 		t.Run(strings.Fields(args)[1], func(t *testing.T) {
 			t.Parallel()

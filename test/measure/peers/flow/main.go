@@ -31,7 +31,7 @@ func main() {
 // The figures that -only can name, in the order of the last line.
 const (
 	byDefault = "wait12,wait1,wide,peer,failing"
-	onRequest = "grouped,ceiling,nolanes,later,outage,memory"
+	onRequest = "grouped,ceiling,nolanes,later,outage,memory,tenants"
 )
 
 // options are the flags.
@@ -55,7 +55,7 @@ func parse(args []string) (o options, err error) {
 	flags.DurationVar(&o.call, "call", 50*time.Millisecond, "how long a handler waits for each message of a backlog")
 	flags.IntVar(&o.rate, "rate", 0, "steady arrivals a second, for each consumer (default 50 for failing, 30 for later and outage)")
 	flags.DurationVar(&o.length, "length", 0, "how long they go on (default 155s for failing, 80s for later, 200s for outage)")
-	flags.IntVar(&o.backlog, "backlog", 1_000_000, "waiting messages, for memory")
+	flags.IntVar(&o.backlog, "backlog", 1_000_000, "waiting messages, for memory; tenants has a hundredth of them")
 	flags.StringVar(&o.profile, "cpuprofile", "", "write a CPU profile of this process for each turn on a backlog, to `FILE`.kind.round")
 	flags.BoolVar(&o.volatile, "volatile", false, "allow a Postgres without fsync; its ratios mean nothing")
 	if err := flags.Parse(args); err != nil {
@@ -122,7 +122,9 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	for _, workload := range []struct {
 		name    string
 		measure func(context.Context, io.Writer) error
-	}{{"failing", b.measureFailing}, {"later", b.measureLater}, {"outage", b.measureOutage}, {"memory", b.measureMemory}} {
+	}{
+		{"failing", b.measureFailing}, {"later", b.measureLater}, {"outage", b.measureOutage}, {"memory", b.measureMemory}, {"tenants", b.measureTenants},
+	} {
 		if !slices.Contains(b.only, workload.name) {
 			continue
 		}
