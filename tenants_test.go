@@ -36,6 +36,7 @@ type mailer struct {
 	mu       sync.Mutex
 	refusals map[string]error
 	tried    map[string]int
+	poisoned int // so many of the first messages always fail
 }
 
 // mailings are the ways in which a mailer may be wired.
@@ -98,6 +99,9 @@ func (m *mailer) try(ctx context.Context, one newsletter) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.tried[one.Tenant]++
+	if one.ID <= m.poisoned {
+		return errRevoked
+	}
 	return m.refusals[one.Tenant]
 }
 
@@ -173,9 +177,37 @@ func TestTenant_WhoseMessagesFailIsBrakedAlone(t *testing.T) {
 		require.Regexp(t, `message has failed, and is retried.* claim=[0-9a-f-]{36}`, m.log.String())
 
 		m.refuse("big", nil)
-		time.Sleep(2 * time.Minute)
+		time.Sleep(3 * time.Minute)
 		require.Equal(t, []int{300, 20}, []int{m.booked("big"), m.tries("small")})
 		require.Contains(t, m.log.String(), feedback.TenantBrakeOff)
+	})
+}
+
+func TestTenants_ThatFailTogetherDoNotHoldUpAnother(t *testing.T) {
+	eachMailer(t, deferringMailings, asIs, func(t *testing.T, m *mailer) {
+		for second := range 80 {
+			for _, tenant := range []string{"a", "b", "c"} {
+				m.refuse(tenant, errRevoked)
+				m.send(tenant, 3)
+			}
+			if second%10 == 9 {
+				m.send("small", 1)
+			}
+			if time.Sleep(time.Second); second%10 == 2 {
+				require.Equal(t, second/10, m.booked("small"), "in second %d", second)
+			}
+		}
+	})
+}
+
+func TestTenant_WithPoisonedMessagesHasItsOthersHandledSoon(t *testing.T) {
+	eachMailer(t, deferringMailings, asIs, func(t *testing.T, m *mailer) {
+		m.mu.Lock()
+		m.poisoned = 100
+		m.mu.Unlock()
+		m.send("big", 120)
+		time.Sleep(2 * time.Minute)
+		require.Equal(t, 20, m.booked("big"))
 	})
 }
 

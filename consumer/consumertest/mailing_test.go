@@ -72,6 +72,6 @@ func TestIdempotencyKey_SendsOneMailThroughCrashesAndLostAnswers(t *testing.T) {
 func TestIdempotencyKey_NeedsANameAndAWindow(t *testing.T) {
 	t.Parallel()
 	require.ErrorContains(t, provider.IdempotencyKey("", time.Hour).Validate(), "Name")
-	require.ErrorContains(t, provider.IdempotencyKey("mail", 0).Validate(), "Window")
+	require.ErrorContains(t, provider.IdempotencyKey("mail", -time.Hour).Validate(), "Window")
 	require.NoError(t, provider.IdempotencyKey("mail", time.Minute).Validate())
 }

@@ -1,7 +1,6 @@
 package provider
 
 import (
-	"cmp"
 	"net/http"
 	"time"
 )
@@ -65,14 +64,14 @@ func StripeV2() Profile {
 }
 
 // IdempotencyKey returns the profile of any API that takes the header Idempotency-Key, such as one for e-mail. name identifies the API
-// in the ledger, so keep it. window is how long the API keeps a key by its own documents, and must be positive.
+// in the ledger, so keep it. window is how long the API keeps a key by its own documents. With zero, no call is repeated.
 //
 // By using it, you state that within the window a repeated call has no second effect and gets the first answer, also if
 // the first call has ended in a server error. If the API does not promise the latter, set RemembersErrors to [No].
 func IdempotencyKey(name string, window time.Duration) Profile {
 	return Profile{
 		Name: name, Header: "Idempotency-Key", Form: UUIDForm, MaxBytes: 36,
-		Window: cmp.Or(window, -1), Margin: max(min(window/10, time.Hour), 0), Replay: OriginalAnswer, RemembersErrors: Yes,
+		Window: window, Margin: max(min(window/10, time.Hour), 0), Replay: OriginalAnswer, RemembersErrors: Yes,
 		Source: "https://datatracker.ietf.org/doc/draft-ietf-httpapi-idempotency-key-header/", SourceDate: "2025-10",
 	}
 }

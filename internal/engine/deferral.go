@@ -375,7 +375,7 @@ func (c *Core) deferFailed(ctx context.Context, d *delivery, event Event, err er
 	} else {
 		c.LogFault(ctx, slog.LevelInfo, "message has failed, and is deferred", "claim", d.claim.ID.String())
 	}
-	if counted && d.origin.Lanes == nil && d.deferral.brake.On() { // lanes obey it themselves; here a late ack slows the subscriber down
+	if counted && d.origin.Lanes == nil && d.deferral.brake.On() && !d.deferral.brake.IsFailing(d.id.Tenant) { // lanes obey it themselves; here a late ack slows the subscriber down
 		deadline.Sleep(ctx, min(d.deferral.interval(), DefaultBusyHold))
 	}
 	return true

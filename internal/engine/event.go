@@ -216,9 +216,11 @@ func (c *Core) tellSubscriber(ctx context.Context, d *delivery, event *Event) {
 		event.Kind == EventDead && event.Class == dedup.ClassExhausted && from.Lanes == nil && from.Deferral == nil:
 		outcome = feedback.Failed
 	}
-	from.Tell(outcome)
-	if from.Brake == nil {
+	if from.Tell(outcome); from.Brake == nil {
 		return
+	}
+	if outcome == feedback.Failed && event.Deferred && from.Brake.IsFailing(d.id.Tenant) { // it says nothing new, so the brake's turn goes to the next message
+		from.Tell(feedback.Neutral)
 	}
 	line := from.Brake.Note(d.claim.ID, c.noteTenant(ctx, d, outcome))
 	if line == feedback.BrakeOn {

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"maps"
+	"math/rand/v2"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -29,9 +30,9 @@ func (c *Core) tenantBrake(d *delivery) *feedback.Brake {
 	return nil
 }
 
-// probe returns what a delivery is to a brake.
+// probe returns what a delivery is to a brake. A message that was deferred untried is still new.
 func (d *delivery) probe() feedback.Probe {
-	if d.due() != nil || d.origin.Again {
+	if due := d.due(); d.origin.Again || due != nil && due.Metadata[headers.Cause] != "" && due.Metadata[headers.Cause] != errBraked.Error() {
 		return feedback.Retry
 	}
 	return feedback.New
@@ -47,10 +48,19 @@ func (c *Core) isBraked(d *delivery) bool {
 	return !d.probes
 }
 
+// longestBraked is the most that a message's own wait adds to its next pause.
+const longestBraked = 2 * time.Minute
+
 var errBraked = errors.New("the other messages of its tenant keep failing")
 
 func (c *Core) endBraked(ctx context.Context, d *delivery) (_ Outcome, ended bool) {
-	pause := feedback.RetryEvery * c.brakeInterval(d)
+	pause := c.brakeInterval(d)
+	if d.probe() == feedback.Retry {
+		pause *= feedback.RetryEvery
+	}
+	if due := d.due(); due != nil { // a long fault costs the store less and less
+		pause = max(pause, time.Duration(float64(min(time.Since(due.At)/4, longestBraked))*(1-rand.Float64()/2))) //nolint:gosec // it is a jitter
+	}
 	if d.deferral != nil && (d.isInLane() || d.deferral.retrier.HasRoom(c.tenantOf(d))) { // otherwise its partition waits with it
 		pause = d.origin.Brake.Spread(d.id.Tenant, pause)
 	}
@@ -88,7 +98,9 @@ func (c *Core) explain(d *delivery, message *store.Deferred, err error) bool {
 	if d.due() != nil {
 		cause = message.Metadata[headers.Cause]
 	}
-	if err != nil && d.letter != nil && (cause == "" || !d.braked) {
+	if d.braked {
+		cause = cmp.Or(cause, errBraked.Error())
+	} else if err != nil && d.letter != nil {
 		cause = d.causeOf(err, dedup.ClassOf(err))
 	}
 	if tenant == message.Metadata[headers.Tenant] && cause == message.Metadata[headers.Cause] {

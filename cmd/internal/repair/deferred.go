@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -68,6 +69,11 @@ func listDeferredCommand() *cobra.Command {
 		}
 		if len(lanes) > limit {
 			s.Note("there are more; see --limit and --consumer")
+		}
+		if slices.ContainsFunc(lanes, func(one store.DeferredLane) bool {
+			return one.Attempts > 0 && one.Cause == "" && one.HeldBy == [16]byte{}
+		}) {
+			s.Note("some causes are unknown: an earlier release has deferred those messages, or they are encrypted and need the keyset")
 		}
 		views, rows := []laneView{}, cli.Table{{"CLAIM", "CONSUMER", "TOPIC", "TYPE", "ATTEMPTS", "DEFERRED", "BEHIND", "NEXT TRY"}}
 		for _, one := range lanes[:min(len(lanes), limit)] {

@@ -19,7 +19,7 @@ type tenants struct {
 
 type tenantBrake struct {
 	Brake
-	// lastBack is when the last message that was put aside comes again. Brake.mu guards it.
+	// lastBack is when all messages that were put aside could have come again. Brake.mu guards it.
 	lastBack time.Time
 }
 
@@ -72,6 +72,9 @@ func (b *Brake) NoteTenant(tenant string, id [16]byte, outcome Outcome) (line st
 	return line, outcome
 }
 
+// IsFailing reports whether the last message of a tenant has failed.
+func (b *Brake) IsFailing(tenant string) bool { return b.tenants.find(tenant, Neutral) != nil }
+
 // OfTenant returns the brake of a tenant if it is on, and otherwise nil.
 func (b *Brake) OfTenant(tenant string) *Brake {
 	if own := b.tenants.find(tenant, Neutral); own != nil && own.On() {
@@ -80,7 +83,7 @@ func (b *Brake) OfTenant(tenant string) *Brake {
 	return nil
 }
 
-// Spread returns for how long a message of a braked tenant is deferred: at least for pause, and until the earlier ones have come again.
+// Spread returns for how long a message of a braked tenant is deferred: at least for pause, and longer the more are put aside.
 func (b *Brake) Spread(tenant string, pause time.Duration) time.Duration {
 	own := b.tenants.find(tenant, Neutral)
 	if own == nil {
@@ -88,7 +91,7 @@ func (b *Brake) Spread(tenant string, pause time.Duration) time.Duration {
 	}
 	own.mu.Lock()
 	defer own.mu.Unlock()
-	pause = max(pause, time.Until(own.lastBack)+backEvery)
-	own.lastBack = time.Now().Add(pause)
-	return pause
+	queued := max(time.Until(own.lastBack), 0) + backEvery
+	own.lastBack = time.Now().Add(queued)
+	return max(pause, queued)
 }

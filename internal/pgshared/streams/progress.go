@@ -21,9 +21,10 @@ const (
 	// AheadOf is the name of the row of oncebox_reading for "place". No table has such a name.
 	AheadOf = `'ahead of ' || place.tableoid::text`
 	// Progress is that of "place". A front beyond its writer was read from a server that has been lost.
+	// The planner takes a range for narrow, but = for most rows if its sample has shown few names.
 	Progress = `coalesce((
   SELECT taken[4:] FROM {reading}
-  WHERE messages = ` + AheadOf + ` AND consumer_group = place.consumer_group
+  WHERE messages BETWEEN ` + AheadOf + ` AND ` + AheadOf + ` AND consumer_group = place.consumer_group
     AND taken[1] & 4294967295 = place.xmin::text::bigint AND taken[2:3] = ` + Position + ` AND taken[cardinality(taken) - 1] < taken[1]
 ), ` + Position + `)`
 

@@ -1,6 +1,7 @@
 package mask
 
 import (
+	"encoding/json"
 	"regexp"
 	"strings"
 	"unicode"
@@ -9,6 +10,8 @@ import (
 var (
 	// inPattern is a quotation, which a pattern keeps only if it is a name, or a word. A dotted name is one word.
 	inPattern = regexp.MustCompile(`"[^"]*"|\pL+(?:[._]\pL+)*`)
+	// escapes are those of JSON. A surrogate pair is decoded only as a whole.
+	escapes = regexp.MustCompile(`(?:\\u[[:xdigit:]]{4}|\\[^u])+`)
 	// memberName is that of a member in JSON.
 	memberName = regexp.MustCompile(`"(?:[^"\\]|\\.)*"\s*:`)
 )
@@ -26,7 +29,10 @@ func Without(pattern string, texts ...string) string {
 		}
 	}
 	for _, text := range texts {
-		for dotted := range strings.FieldsFuncSeq(memberName.ReplaceAllLiteralString(text, " "), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '.' && r != '_' }) {
+		if text = memberName.ReplaceAllLiteralString(text, " "); strings.Contains(text, `\`) {
+			text += " " + escapes.ReplaceAllStringFunc(text, unescaped)
+		}
+		for dotted := range strings.FieldsFuncSeq(text, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '.' && r != '_' }) {
 			note(strings.Trim(dotted, "._"))
 			for word := range strings.FieldsFuncSeq(dotted, func(r rune) bool { return r == '.' || r == '_' }) {
 				note(word)
@@ -39,4 +45,11 @@ func Without(pattern string, texts ...string) string {
 		}
 		return word
 	})
+}
+
+func unescaped(escaped string) (text string) {
+	if json.Unmarshal([]byte(`"`+escaped+`"`), &text) != nil {
+		return escaped
+	}
+	return text
 }

@@ -20,3 +20,8 @@ func TestWithout_MasksWhatTheMessageHas(t *testing.T) {
 		require.Equal(t, want, mask.Without(pattern, `{"customer": "Ann Müller", "login":"ann.mueller"}`, "acme-17"))
 	}
 }
+
+func TestWithout_MasksWhatJSONHasEscaped(t *testing.T) {
+	t.Parallel()
+	require.Equal(t, "no customer # # in #, or a #", mask.Without("no customer Jörg Müller in 東京, or a Lane", `["J\u00f6rg M\u00FCller", "\u6771\u4eac", "a\nLane"]`))
+}
