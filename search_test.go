@@ -112,7 +112,9 @@ func TestSearch_NeedsOnlyTheKey(t *testing.T) {
 				"18":                               "billing ordered It is deferred; paying ordered It was handled",
 				"19":                               "billing ordered It is a dead letter; paying ordered It is a dead letter",
 				"20":                               "billing returned It was handled; not paying",
-				"#020":                             "not billing, it has a key that differs from this text only in letter case, a # or zeros; not paying",
+				"#020":                             "not billing, it has a key that differs from this text only in letter case, quotes, accents, a # or zeros; not paying",
+				`"20"`:                             "not billing, it has a key that differs from this text only in letter case, quotes, accents, a # or zeros; not paying",
+				"'20'":                             "not billing, it has a key that differs from this text only in letter case, quotes, accents, a # or zeros; not paying",
 				"8E03978E40D543E8BC936894A57F9324": "billing ordered It was handled; paying ordered It was handled",
 				"21":                               "not billing; not paying; never",
 				"5":                                "not billing; not paying; never", // a search tells nothing of other fields

@@ -3,12 +3,29 @@ package console_test
 import (
 	"net/http"
 	"net/url"
+	"strconv"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 )
+
+func TestDeferred_AreGroupedByTenantAndCause(t *testing.T) {
+	t.Parallel()
+	d := emptyDesk(t)
+	for i, tenant := range []string{"<b>acme</b>", "initech", "<b>acme</b>"} {
+		one := brokenshop.Lane{Consumer: "billing", Key: strconv.Itoa(i)}.Message(0)
+		one.Metadata = map[string]string{headers.Tenant: tenant, headers.Cause: "no quota"}
+		_, err := d.store.Defer(t.Context(), one, time.Hour)
+		require.NoError(t, err)
+	}
+	page := d.get("deferred")
+	require.Regexp(t, `Why they wait .* no quota 2 billing \S+acme\S+ in \S+ no quota 1 billing initech in`, text(page))
+	require.NotContains(t, page, "<b>acme")
+}
 
 func TestDeferred_AHeldKeyIsFoundAndRedrivenWithoutARelay(t *testing.T) {
 	t.Parallel()

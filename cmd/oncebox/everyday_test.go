@@ -89,6 +89,7 @@ func TestEveryday_CommandsKnowTheService(t *testing.T) {
 
 	b.awaitSaying("17", `(?s)billing +OrderPlaced +It was handled.*checkout +- +Saga, completed.*payments +Invoiced +It was handled.*shipping +Invoiced +It is deferred`+
 		`.*Called stripe`, "story")
+	b.awaitSaying("\ufeff17 \t\r\n", "It was handled", "story")
 	out, _ := b.given("23\n", 0, "story", "--consumer", "billing", "--type", "OrderPlaced", "--json")
 	var story struct {
 		Letters []struct{ Letter, Class, Type, Flaw string }
@@ -113,7 +114,8 @@ func TestEveryday_CommandsKnowTheService(t *testing.T) {
 	out, _ = b.do(0, "dead", "causes")
 	require.Regexp(t, `10 × address # is not valid\n.*\n  of type OrderPlaced\n`, out)
 
-	b.awaitSaying("", `^CLAIM.*\n(\S+ +shipping +invoices +Invoiced +1 .* in \d+m\w*\n){2}- +billing +orders +- +0 .* when its dead letter is redriven\n$`, "deferred", "list")
+	b.awaitSaying("", `^CLAIM.*\n(\S+ +shipping +invoices +Invoiced +1 .* in \d+m\w*\n){2}- +billing +orders +- +0 .* when its dead letter is redriven\n`+
+		`\nMESSAGES.*\n2 +shipping +- +1 +in \d+m\w* +the carrier has no tour to that place today\n1 +billing .*\n$`, "deferred", "list")
 	out, errOut = b.do(0, "deferred", "list", "--consumer", "shipping", "--limit", "1", "--json")
 	require.Contains(t, errOut, "there are more")
 	require.Equal(t, 1, strings.Count(out, `"type":"Invoiced"`), out)

@@ -89,7 +89,7 @@ var importers = map[string][]string{
 	"go.opentelemetry.io/otel":                                 {".", "consumer", "outbox", "saga", "jobs", "metrics", "internal/engine/.", "internal/headers/carry"},
 	"go.yaml.in/yaml/v3":                                       {"cmd"},
 	"golang.org/x/sync":                                        {".", "consumer", "outbox", "saga", "internal/engine/."},
-	"golang.org/x/text":                                        {"dedup", "cmd", "internal/repair"},
+	"golang.org/x/text":                                        {"dedup", "cmd", "internal/repair", "internal/triage"},
 }
 
 // within reports whether the path is the folder, or lies in it. "folder/." is the folder alone.

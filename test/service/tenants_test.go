@@ -82,7 +82,8 @@ func TestTenant_IsShownWithTheLatestCauseOfItsWait(t *testing.T) {
 		if runs.Add(1) == 1 {
 			return errors.New("no account")
 		}
-		return dedup.RetryAfter(dedup.NotNow(fmt.Errorf("%s has used its quota of 500", o.Tenant)), time.Hour)
+		errQuota := fmt.Errorf("%s has used its quota of 500", o.Tenant)
+		return dedup.RetryAfter(dedup.NotNow(errQuota), time.Hour)
 	})
 	s.start()
 	send(s, "orders", TenantOrder{"acme", "o1"}, TenantOrder{"acme", "o2"})

@@ -158,8 +158,8 @@ func ReadKey(command *cobra.Command, scope, at string) (dedup.Key, error) {
 	if len(bytes.TrimSpace(rest)) > 0 {
 		PageOf(command).Note("standard input has more than one line: only the first is taken, as the key")
 	}
-	key := dedup.Key{Scope: scope, ID: strings.Trim(strings.TrimPrefix(line, "\ufeff"), " \t\r\n")} // no key has these
-	if _, err := key.Canonical(); err != nil {                                                      // a user's name, and not yet its scope
+	key := dedup.Key{Scope: scope, ID: strings.TrimRight(line, "\r\n")}
+	if _, err := key.Canonical(); err != nil { // a user's name, and not yet its scope
 		key.Scope = dedup.ScopeOf(scope)
 	}
 	if key.ID == "" {

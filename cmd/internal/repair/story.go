@@ -73,7 +73,8 @@ func StoryCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if of.Consumer() != "" { // its flags may name a key that no contract tells
+		key.ID = strings.Trim(strings.TrimPrefix(key.ID, "\ufeff"), " \t") // no key has these, but a copied one may
+		if of.Consumer() != "" {                                           // its flags may name a key that no contract tells
 			id, err := of.ClaimOf(key)
 			if err == nil {
 				err = tellClaim(ctx, s, id)

@@ -239,7 +239,7 @@ func (s *searching) alike(ctx context.Context, at *place) (doubts []string, err 
 		other := s.key
 		other.ID = text
 		if found, err := s.intents(ctx, at, planFor(at.terms, other).keys); err != nil || len(found) > 0 {
-			return []string{"it has a key that differs from this text only in letter case, a # or zeros"}, err
+			return []string{"it has a key that differs from this text only in letter case, quotes, accents, a # or zeros"}, err
 		}
 	}
 	return nil, nil

@@ -217,7 +217,9 @@ func (s scene) deferrals(ctx context.Context) {
 		must(s.st.RetryDeferred(ctx, store.DeferralOrder{Consumer: billing.Name, ClaimID: message.ClaimID, Who: who, Why: why, Dry: dry}))
 		must(s.st.RetryDeferred(ctx, store.DeferralOrder{Consumer: quiet.Name, Who: who, Why: why, Dry: dry}))
 	}
-	check(s.st.ReturnDeferred(ctx, must2(s.st.TakeDeferred(ctx, retrier, page, time.Hour))[0], 0))
+	due := must2(s.st.TakeDeferred(ctx, retrier, page, time.Hour))[0]
+	due.Amended = true
+	check(s.st.ReturnDeferred(ctx, due, 0))
 	check(s.st.FinishDeferred(ctx, must2(s.st.TakeDeferred(ctx, retrier, page, time.Hour))[0]))
 
 	must(s.st.Defer(ctx, message, time.Hour))

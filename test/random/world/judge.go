@@ -158,7 +158,11 @@ func (a *audit) checkReader(name string) {
 	isGone := func(one sentCopy) bool { return a.used.lets(a.goneBy(name, one), true) }
 	for i, one := range owed {
 		line := lineOf(name, one.of.Name)
-		isHeld := mentions(a.story, "hold") && slices.ContainsFunc(owed[:i], func(first sentCopy) bool { return first.unhandled && first.of.account() == one.of.account() })
+		ahead := owed[:i]
+		if a.ledger.passable[lineOf(name, one.id)] != nil { // a redrive puts it behind the later ones
+			ahead = owed
+		}
+		isHeld := mentions(a.story, "hold") && slices.ContainsFunc(ahead, func(first sentCopy) bool { return first.unhandled && first.of.account() == one.of.account() })
 		if a.isGivenUp(name, one.of) || a.noHandler && (one.unhandled || isHeld && !a.has(name, one.of)) {
 			continue
 		}

@@ -20,7 +20,7 @@ var examples = map[*exemption]string{
 	untilItIsKnown:      "open mall loops; send o1 unreadable; kill shop; send o4; restore shop failover; send o5",
 	lettersArePassed:    "add mailer; send o1 broken; send o2",
 	keyHoldsNothing:     "open mall forever; deploy shop hold; send o1; stop shop; sleep 240h; sleep 960h; back all",
-	unhandledIsPassed:   "send o1 credit; send o2; fix all",
+	unhandledIsPassed:   "send o1 credit; send o2 credit; send o3; fix all",
 	abandons:            "open mall paying abandon; upset bank breaks; send o1; send o2",
 	erasureDrops:        "add mailer; send o1 broken; send o2; erase o1 drop",
 	lossIsSaid:          "add mailer; send o1; pause billing; send o2; sleep 240h",

@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/stored/parked"
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -43,6 +44,8 @@ func (w *world) hasCause(r reader, l letter) bool {
 	switch class := l.Letter.Class; {
 	case class == dedup.ClassInvalidKey:
 		return sent.Format != "" || l.intent.Has("credit")
+	case class == dedup.ClassPermanent && l.intent.Has("credit") && triage.FlawOf(l.Letter) == triage.NoHandler: // it holds its key
+		return mentions(w.story, "hold")
 	case class == dedup.ClassKeyReused:
 		return r.topic == topicOrders && slices.ContainsFunc(w.ledger.copies, func(one sentCopy) bool { return one.of == l.intent && one.cents != orderCents })
 	case class == dedup.ClassExpired:
