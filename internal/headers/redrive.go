@@ -17,7 +17,10 @@ const Lane = "oncebox_lane"
 const FirstStamp = "oncebox_first_stamp"
 
 // Tenant and Cause are the headers of a deferred message that say whose it is, and why it waits. Cause is masked. No handler sees them.
-const Tenant, Cause = "oncebox_deferred_tenant", "oncebox_deferred_cause"
+const (
+	Tenant = "oncebox_deferred_tenant"
+	Cause  = "oncebox_deferred_cause"
+)
 
 // Copy describes a message that a redrive has sent.
 type Copy struct {

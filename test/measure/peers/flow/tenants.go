@@ -108,7 +108,8 @@ func (b *bench) tenantsTurn(ctx context.Context, trouble error) (rate float64, e
 	await := func(count *atomic.Int64, want int) error {
 		waiting, cancel := context.WithTimeout(running, 5*time.Minute)
 		defer cancel()
-		for count.Load() < int64(want) && deadline.Sleep(waiting, time.Millisecond) {
+		for count.Load() < int64(want) && waiting.Err() == nil {
+			deadline.Sleep(waiting, time.Millisecond)
 		}
 		return context.Cause(waiting)
 	}
