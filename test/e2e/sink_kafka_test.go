@@ -133,10 +133,7 @@ func TestKafkaExactlyOnce_ATopicThatIsMissingIsToBlameAlone(t *testing.T) {
 	messages[1].Topic, messages[1].Key = "missing-"+k.topic, "guilty"
 	results := to.publish(1, messages...)
 	require.ErrorContains(t, results[1], "UNKNOWN_TOPIC")
-	for _, i := range []int{0, 2, 3} {
-		require.ErrorIs(t, results[i], outbox.ErrNotTried)
-	}
-	require.Equal(t, noErrors(3), to.publish(1, messages[0], messages[2], messages[3]))
+	require.Equal(t, noErrors(3), []error{results[0], results[2], results[3]})
 	require.Equal(t, []string{"1", "3", "4"}, k.committed())
 }
 
