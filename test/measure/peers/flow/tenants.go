@@ -76,7 +76,7 @@ func (b *bench) tenantsTurn(ctx context.Context, trouble error) (rate float64, e
 		return 0, err
 	}
 	record := func(tenant string, n int) *kgo.Record {
-		return &kgo.Record{Topic: topic, Partition: int32(n % b.partitions), Value: fmt.Appendf(nil, `{"tenant":%q,"number":%d}`, tenant, n)}
+		return &kgo.Record{Topic: topic, Partition: int32(n % b.partitions), Value: fmt.Appendf(nil, `{"tenant":%q,"number":%d}`, tenant, n+1)} // 0 is no key
 	}
 	var claimed, deferred atomic.Int64
 	s := oncebox.New(oncebox.Pool(pool, postgres.Config{Schema: schema}), oncebox.Config{
