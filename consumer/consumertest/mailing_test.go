@@ -19,7 +19,8 @@ import (
 )
 
 type signedUp struct {
-	User string `json:"user" once:"key,nofingerprint"`
+	User string `json:"user" once:"key"`
+	Plan string `json:"plan" once:"same"`
 }
 
 const mailURL = "http://127.0.0.1:1/emails"
@@ -55,15 +56,21 @@ func TestIdempotencyKey_SendsOneMailThroughCrashesAndLostAnswers(t *testing.T) {
 	consumertest.Survives(t, func(t *testing.T) consumertest.Case {
 		t.Helper()
 		var sent []string
-		mail := consumertest.NewProvider(t, provider.IdempotencyKey("mail", 24*time.Hour), http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		mail := consumertest.NewProvider(t, provider.IdempotencyKey("mail", 24*time.Hour), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			to, _ := io.ReadAll(r.Body)
+			if string(to) == "bounces" {
+				w.WriteHeader(http.StatusPaymentRequired)
+				return
+			}
 			sent = append(sent, string(to))
 		}))
 		s := oncebox.New(oncebox.On(memory.Backend{Store: memory.New()}), oncebox.Config{})
 		require.NoError(t, addMailing(s, mail.Transport()))
 		return consumertest.Case{
 			Harness: consumertest.Service(t, s, "mailing", mail),
-			Message: consumertest.Value(t, s, signedUp{"ann"}),
+			Message: consumertest.Value(t, s, signedUp{"ann", "free"}),
+			Changed: consumertest.Value(t, s, signedUp{"ann", "team"}),
+			Poison:  consumertest.Value(t, s, signedUp{"bounces", "free"}),
 			Effects: func() any { return strings.Join(sent, " ") },
 		}
 	})

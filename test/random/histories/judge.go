@@ -360,10 +360,11 @@ func (j *judge) circumstances(m *sent) string {
 	return "a type without a handler is acked"
 }
 
-// isHeldByMalformed reports whether HoldKey keeps a message behind the letter of one that no deployment has to read. Only
-// dropping that letter ends the wait.
+// isHeldByMalformed reports whether HoldKey keeps a message behind the letter of one that no deployment has to read, or has a
+// handler for. Only dropping that letter ends the wait.
 func (j *judge) isHeldByMalformed(w waiting) bool {
-	if w.Letter || !w.unread() || strings.Contains(w.Reason, "has no handler") || !anyHas(j.started, "hold") {
+	holdsKey := w.keptInLane() || w.unread() && !strings.Contains(w.Reason, "has no handler")
+	if w.Letter || !holdsKey || !anyHas(j.started, "hold") {
 		return false
 	}
 	return slices.ContainsFunc(j.messages, func(m *sent) bool {
