@@ -212,7 +212,7 @@ func (c *Core) tellSubscriber(ctx context.Context, d *delivery, event *Event) {
 	case d.stray:
 	case event.Kind == EventClaimed:
 		outcome = feedback.Worked
-	case event.Kind == EventFailed && event.Class != dedup.ClassCanceled, event.Deferred && event.Kind == EventFailed,
+	case event.Kind == EventFailed && event.Class != dedup.ClassCanceled,
 		event.Kind == EventDead && event.Class == dedup.ClassExhausted && from.Lanes == nil && from.Deferral == nil:
 		outcome = feedback.Failed
 	}
