@@ -297,6 +297,8 @@ func publishRedriven(ctx context.Context, sink outbox.Sink, due store.Due) error
 	if err != nil {
 		return err
 	}
+	delete(sent.Headers, headers.Tenant)
+	delete(sent.Headers, headers.Cause)
 	sent.ID, sent.Key = headers.Restored(sent.ID, sent.Key, sent.Headers)
 	return errors.Join(sink.Publish(ctx, outbox.Page{Messages: []store.Outgoing{{Message: sent}}})...)
 }
