@@ -51,7 +51,7 @@ var docker = embedpg.Fallback{Name: "Docker", Find: func(ctx context.Context) (e
 	dsn := fmt.Sprintf("postgres://postgres:postgres@127.0.0.1:%d/postgres?sslmode=disable", port)
 	remove, err := container{
 		image: "postgres:17-alpine", options: []string{publish(port, 5432), "--env=POSTGRES_PASSWORD=postgres"},
-		arguments: []string{"-c", "fsync=off", "-c", "max_connections=300"},
+		arguments: []string{"-c", "fsync=off", "-c", "max_connections=600"},
 		ready: func(ctx context.Context) error {
 			conn, err := pgx.Connect(ctx, dsn)
 			if err != nil {

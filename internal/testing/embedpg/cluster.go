@@ -119,7 +119,7 @@ func (c *cluster) listen(ctx context.Context, config Config) (string, error) {
 
 func (c *cluster) arguments(port int, config Config) []string {
 	settings := map[string]string{
-		"max_connections":  "300",
+		"max_connections":  "600",
 		"listen_addresses": "127.0.0.1",
 		"port":             strconv.Itoa(port),
 		// Debian's default folder for the socket belongs to another user.

@@ -27,7 +27,7 @@ import (
 // patience bounds operations that take a second on an idle machine.
 const patience = 5 * time.Minute
 
-// poolSize suits tests that run in parallel against one server of 300 connections.
+// poolSize suits a server of 600 connections: three packages run six tests each, and a test may have two pools.
 const poolSize = 16
 
 // DB is one test's schema. It is dropped when the test ends.
