@@ -187,7 +187,7 @@ func (r *run) compare(ctx context.Context, b *bed, s script.Story, tries int) (c
 		if err != nil || c.wrong != nil {
 			return c, err
 		}
-		faults := alone.faults(consumers)
+		faults := append(alone.faults(consumers), alone.passed(consumers)...)
 		if len(faults) == 0 {
 			break
 		}
