@@ -136,13 +136,51 @@ func (a DecideRestoredSagas) settledSagas(ctx context.Context, st *roles.Store, 
 			return checkReceivers(ctx, in, restored)
 		})
 		if err == nil {
-			break
+			all, err = standingStill(ctx, st)
+		}
+		if err == nil && len(all) > 0 {
+			err = checkAnswers(ctx, st)
 		}
 		if _, refused := errors.AsType[*RefusedError](err); !refused || time.Now().After(end) {
-			return nil, err
+			return all, err
 		}
 	}
-	return standingStill(ctx, st)
+}
+
+// checkAnswers refuses while a deferred answer is not being tried, as when a killed process has taken it.
+func checkAnswers(ctx context.Context, st *roles.Store) error {
+	facts, _, err := gatherForSagas(ctx, st)
+	if err != nil || st.LaneLister == nil {
+		return err
+	}
+	for _, of := range facts.Deferrals {
+		if of.Messages == 0 || !facts.Standings[of.Consumer].Sagas.Answers {
+			continue
+		}
+		unmoved := make(map[dedup.ClaimID]time.Time)
+		for look := range 2 {
+			deadline.Sleep(ctx, time.Duration(look)*whole.LongestEarlyPause)
+			lanes, err := triage.LanesOf(ctx, st, of.Consumer, triage.MostGrouped)
+			if err != nil {
+				return err
+			}
+			if look == 0 && len(lanes) == triage.MostGrouped { // taken ones come last, so let their leases end
+				deadline.Sleep(ctx, releasedWithin)
+				break
+			}
+			for _, one := range lanes {
+				if due, has := unmoved[one.First]; look > 0 && has && due.Equal(one.Due) {
+					return refusedWith(remarkf("%q has deferred answers that no process is trying: let it finish them first", of.Consumer))
+				} else if look == 0 && !one.Due.IsZero() && (one.Taken || one.Due.Before(one.Now)) {
+					unmoved[one.First] = one.Due
+				}
+			}
+			if len(unmoved) == 0 {
+				break
+			}
+		}
+	}
+	return nil
 }
 
 // standingStill returns the instances that a restore has parked, and that have not moved for a while. Some are parked only after its
