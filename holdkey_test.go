@@ -69,6 +69,7 @@ func TestHoldKey_NoMessagePassesOneOfANewType(t *testing.T) {
 				m.run(s, time.Minute)
 				require.Equal(t, []string{"1", "5"}, []string{m.lines("a"), m.lines("b")})
 				require.Equal(t, [2]int64{1, 2}, m.heldKeys())
+				require.Regexp(t, `message is dead-lettered.* cause=.* has no handler: add one`, m.log.String())
 
 				m.do(repair.Redrive{Order: byAnn, Letters: only(m.forecasts()[0]), Anyway: true})
 				m.run(m.ledgerOf(consumer.HoldKey, true), time.Minute)
@@ -77,6 +78,18 @@ func TestHoldKey_NoMessagePassesOneOfANewType(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestHoldKey_WarnsOfANewTypeWhoseKeyIsUnknown(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := simulate(t)
+		msg := message.NewMessage("1", []byte(`{"parcel":"p"}`))
+		msg.Metadata.Set("name", "parcelScanned")
+		m.broker.Send("accounts", msg)
+		m.run(m.ledgerOf(consumer.HoldKey, false), time.Minute)
+		require.Contains(t, m.log.String(), "later ones may pass it in spite of HoldKey")
+	})
 }
 
 func TestNewType_HoldsNoKeyWithoutHoldKey(t *testing.T) {

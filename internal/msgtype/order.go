@@ -3,6 +3,7 @@ package msgtype
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"reflect"
@@ -98,7 +99,7 @@ func (m *typedMessage) entity() string {
 	k := m.route.Type
 	value, err := m.valueForOrder()
 	if err != nil && !unavailable.IsOutage(err) && m.settings.Defer.OnDead == consumer.HoldKey {
-		if key := k.salvageOrder(m.sent.Payload); key != "" {
+		if key := k.salvageOrder(m.sent.Payload, m.sent.Metadata); key != "" {
 			return key
 		}
 	}
@@ -106,8 +107,12 @@ func (m *typedMessage) entity() string {
 }
 
 // salvageOrder returns the ordering key in those members of a payload that the type can read, or "".
-func (k *Type) salvageOrder(sent []byte) string {
-	if key := k.orderOfPart(k.salvage(sent)); key != "" && key != k.orderOfPart(reflect.New(k.of)) {
+func (k *Type) salvageOrder(sent []byte, metadata map[string]string) string {
+	value := k.salvage(sent)
+	if k.ownDecode != nil && k.tenant != nil && !withTenant.MatchString(headers.OrderingKey(metadata)) { // that key is no lane's
+		_ = json.Unmarshal(sent, value.Interface()) // what does not fit stays empty
+	}
+	if key := k.orderOfPart(value); key != "" && key != k.orderOfPart(reflect.New(k.of)) {
 		return sendable(key)
 	}
 	return ""
@@ -118,7 +123,7 @@ func (k *Type) salvageOrder(sent []byte) string {
 func (d *Dispatcher) guessOrderingKey(msg *message.Message, other otherType) string {
 	for _, r := range d.routes {
 		if d.settings.Defer.OnDead == consumer.HoldKey && !other.known && r.order != nil {
-			if key := r.salvageOrder(msg.Payload); key != "" {
+			if key := r.salvageOrder(msg.Payload, msg.Metadata); key != "" {
 				return key
 			}
 		}

@@ -69,7 +69,12 @@ func (d *Dispatcher) holdsKey(msg *message.Message, names []payload.Name) bool {
 	case d.settings.Defer.OrderingKey != nil:
 		return d.settings.Defer.OrderingKey(msg) != ""
 	}
-	return other.readsOrder() || d.guessOrderingKey(msg, other) != "" || d.fitsLanes(headers.OrderingKey(msg.Metadata))
+	holds := other.readsOrder() || d.guessOrderingKey(msg, other) != "" || d.fitsLanes(headers.OrderingKey(msg.Metadata))
+	if !holds && d.said.isFirst("holds no key") {
+		d.settings.Logger.WarnContext(msg.Context(), "a message without a handler has no ordering key that can be read, so later ones may pass it in spite of HoldKey",
+			"consumer", d.settings.Name, "type", plainly(allShown(names)), "next", "deploy its handler before its producer, or send it with Publish")
+	}
+	return holds
 }
 
 // unhandled returns the error that keeps a message. The engine makes a dead letter of the first of its type, and defers the rest
