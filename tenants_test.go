@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox"
@@ -17,7 +19,10 @@ import (
 	"github.com/oncebox/oncebox/consumer/consumertest"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/lifecycle"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/testing/extent"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store/memory"
 )
@@ -237,4 +242,101 @@ func TestTenant_LeavesRoomInTheDeferralAndIsShownWithItsCause(t *testing.T) {
 		time.Sleep(time.Minute)
 		require.Equal(t, map[string]int64{"big: the quota is used up": 50, "small: the quota is used up": 3}, m.waiting())
 	})
+}
+
+type stockLevel struct {
+	Tenant  string `json:"tenant"`
+	ID      int    `json:"id" once:"key,nofingerprint"`
+	Article string `json:"article" once:"order"`
+	Version int    `json:"version" once:"version"`
+}
+
+// stockroom is a program whose tenants fail at random.
+type stockroom struct {
+	*simulation
+	concurrency, batch int
+	rebuilds           bool
+	refusals           sync.Map // errors by tenant
+}
+
+func (r *stockroom) service() *simulated {
+	s := r.simulation.service()
+	oncebox.Describe(s, oncebox.Type[stockLevel]{Tenant: func(one stockLevel) string { return one.Tenant }})
+	for _, name := range r.consumers() {
+		oncebox.Handle(s, name, "levels", func(_ context.Context, tx *memory.Tx, one stockLevel) error {
+			refusal, _ := r.refusals.Load(one.Tenant)
+			err, _ := refusal.(error)
+			return errors.Join(tx.Append(name+one.Tenant+one.Article, fmt.Sprintln(one.ID)), err)
+		})
+	}
+	s.Configure(func(c *oncebox.Settings) {
+		c.Concurrency, c.Batch, c.Defer.OnDead = r.concurrency, r.batch, consumer.HoldKey
+	})
+	if r.rebuilds {
+		s.Configure(func(c *oncebox.Settings) { c.Rebuilds = "stock" }, "stock-2")
+	}
+	return s
+}
+
+func (r *stockroom) consumers() []string {
+	if r.rebuilds {
+		return []string{"stock", "stock-2"}
+	}
+	return []string{"stock"}
+}
+
+// Each step of a history ends with a restart. Versions rise, so a message that is passed would be skipped as stale.
+func TestTenants_KeepTheirOrderThroughBrakesPausesAndARebuild(t *testing.T) {
+	t.Parallel()
+	first, braked := extent.Seed(t), 0
+	for seed := range uint64(extent.Of(3, 12)) {
+		synctest.Test(t, func(t *testing.T) {
+			random := rand.New(rand.NewPCG(first, seed))
+			r := &stockroom{simulation: simulate(t), concurrency: 8 * random.IntN(2)}
+			if r.concurrency == 0 {
+				r.batch = 20 * random.IntN(2)
+			}
+			want, sent, pause := make(map[string]string), 0, lifecycle.Order{Consumer: "stock", Who: "ann", Why: "a test"}
+			r.run(r.service(), 10*time.Second)
+			for step := range 8 {
+				r.refusals.Store("a", []error{errRevoked, errRevoked, errRevoked, errOverQuota, nil}[random.IntN(5)])
+				r.refusals.Store("b", []error{errRevoked, nil, nil}[random.IntN(3)])
+				r.rebuilds = r.rebuilds || random.IntN(6) == 0
+				s := r.service()
+				for range 100 {
+					sent++
+					one := stockLevel{[]string{"a", "a", "a", "b", "c"}[random.IntN(5)], sent, fmt.Sprint(random.IntN(20 * (step + 4))), sent}
+					want[one.Tenant+one.Article] += fmt.Sprintln(one.ID)
+					for range 1 + random.IntN(8)/7 {
+						r.broker.Send("levels", consumertest.Value(t, s, one)())
+					}
+				}
+				if random.IntN(3) == 0 {
+					time.AfterFunc(time.Duration(random.IntN(2000))*time.Millisecond, func() {
+						_, err := lifecycle.Pause(t.Context(), roles.Of(r.store), pause)
+						assert.NoError(t, err)
+					})
+				}
+				r.run(s, time.Duration(3+random.IntN(40))*time.Second)
+				_, err := lifecycle.Resume(t.Context(), roles.Of(r.store), pause)
+				require.NoError(t, err)
+			}
+			r.refusals.Clear()
+			r.run(r.service(), time.Minute)
+			for _, one := range r.forecasts() {
+				r.do(repair.Redrive{Order: byAnn, Letters: only(one)})
+			}
+			time.Sleep(time.Hour)
+			r.run(r.service(), 5*time.Minute)
+			for key, lines := range want {
+				for _, name := range r.consumers() {
+					require.Equal(t, lines, r.lines(name+key), "history %d: %s at %s", seed, key, name)
+				}
+			}
+			if strings.Contains(r.log.String(), feedback.TenantBrakeOn) {
+				braked++
+			}
+		})
+	}
+	require.NotZero(t, braked, "no history has reached the brake")
 }

@@ -2,6 +2,9 @@ package world
 
 // mendedStories have each shown a fault once. A test plays them in memory and on real servers.
 var mendedStories = []string{
+	"open mall tenants joined; deploy shop hold; send o3 credit; send o5",
+	"open mall joined; send o2; lose depot; checkout c6 layaway; away bank; rebuild billing; restore shop; drop billing-2; kill depot 8",
+	"open mall manual payments-apart; kill depot; checkout c1 flaky split; wait 20m; kill payments 10; wait 20m",
 	"open mall paying payments-apart forever; send o2 flaky; request r1; backup shop; wait 20m; restore shop; sleep 960h",
 	"open mall; checkout c1 failing; sleep 40m; restore shop",
 	"kill shop publishing; send o1 stumbling; sleep 960h",

@@ -44,7 +44,7 @@ func (o operator) decideRecord(claim dedup.ClaimID) {
 		o.choose(choices, func(premise repair.Premise) bool { return premise == repair.IfGivenUp })
 		return
 	}
-	if wanted.kind == "refund" && (o.isTakenBack(wanted.id) || !parked.IsRestored(record.Reason) && o.isHalfPaid(movement{kind: "charge", id: wanted.id})) { // its reason asks to undo by hand what there is
+	if wanted.kind == "refund" && (o.isTakenBack(wanted.id) || !parked.IsRestored(record.Reason) && o.isLeftHalfPaid(wanted.id, record)) { // its reason asks to undo by hand what there is
 		o.undoByHand("charge", o.ledger.intent(wanted.id))
 		o.choose(choices, func(premise repair.Premise) bool { return premise == repair.IfBookedByHand })
 		return
@@ -103,6 +103,13 @@ func (o operator) movementOfCall(record store.RecordState) movement {
 // isHalfPaid reports whether the bank has the fee of a charge or refund, and not that itself.
 func (w *world) isHalfPaid(m movement) bool {
 	return w.bank.has(feeOf+m.kind, m.id) && !w.bank.has(m.kind, m.id)
+}
+
+// isLeftHalfPaid reports whether the record of a refund is about half a charge. That is not so while the operator has just had the charge
+// repeated, unless the record itself asks for work by hand.
+func (o operator) isLeftHalfPaid(id string, refund store.RecordState) bool {
+	charge := movement{kind: "charge", id: id}
+	return o.isHalfPaid(charge) && (!o.resumed[charge.String()] || strings.Contains(refund.Reason, "by hand"))
 }
 
 // isTakenBack reports whether the fee of a charge that was never made has been refunded.

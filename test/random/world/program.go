@@ -16,6 +16,7 @@ import (
 	"github.com/oncebox/oncebox/jobs"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
+	"github.com/oncebox/oncebox/store/postgres"
 )
 
 // The mall has only the parts that its story needs:
@@ -136,6 +137,7 @@ type service[Tx any] struct {
 	*oncebox.Service[Tx]
 	world   *world
 	process *process
+	joined  *postgres.JoinedPool // or nil
 }
 
 func newService[Tx any](w *world, db *database, p *process, on oncebox.Database[Tx]) service[Tx] {
@@ -146,6 +148,9 @@ func newService[Tx any](w *world, db *database, p *process, on oncebox.Database[
 	s := service[Tx]{world: w, process: p, Service: oncebox.New(on, oncebox.Config{
 		Broker: from, Migrate: true, NoSignals: true, NoMetrics: true, Logger: w.logger().With("database", db.number),
 	})}
+	if st, is := s.Store().(*postgres.Store); is && w.setup.Has("joined") {
+		s.joined = st.Joined()
+	}
 	s.describe()
 	for _, one := range w.readers(p.program) {
 		switch {
@@ -210,7 +215,7 @@ func (s service[Tx]) addJob(j job) {
 		if at.After(time.Now()) || !at.Equal(at.Truncate(j.every)) {
 			s.world.ledger.trespass(fault{revived, "a job runs off its schedule", j.lineAt(at)})
 		}
-		return s.world.site.Book(ctx, tx, j.lineAt(at))
+		return s.write(ctx, tx, j.lineAt(at))
 	})
 }
 
@@ -226,6 +231,10 @@ func (s service[Tx]) describe() {
 	}}
 	if s.process.program.rekeyed {
 		orders.Key = func(o order) string { return dedup.JoinParts(o.Account, o.ID) }
+	}
+	if s.world.setup.Has("tenants") {
+		orders.Tenant = func(o order) string { return o.Account }
+		oncebox.Describe(s.Service, oncebox.Type[credit]{Tenant: func(c credit) string { return c.Account }})
 	}
 	oncebox.Describe(s.Service, orders)
 }
@@ -282,8 +291,16 @@ func (s service[Tx]) run(ctx context.Context, tx Tx, consumer, effect, id string
 	return s.book(ctx, tx, effect, id)
 }
 
+// write adds a line to the books.
+func (s service[Tx]) write(ctx context.Context, tx Tx, line string) error {
+	if s.joined != nil {
+		return s.world.site.Book(ctx, s.joined, line)
+	}
+	return s.world.site.Book(ctx, tx, line)
+}
+
 func (s service[Tx]) book(ctx context.Context, tx Tx, effect, id string) error {
-	if err := s.world.site.Book(ctx, tx, lineOf(effect, id)); err != nil {
+	if err := s.write(ctx, tx, lineOf(effect, id)); err != nil {
 		return err
 	}
 	return s.world.ledger.failureOf(effect, id)
@@ -307,7 +324,7 @@ func (s service[Tx]) bill(ctx context.Context, tx Tx, consumer, id string) error
 		err = oncebox.Publish(ctx, topicReminders, note{id}, named, func(m *outbox.Message) { m.Delay = reminderDelay })
 	}
 	if err == nil {
-		err = s.world.site.Book(ctx, tx, lineOf(consumer, id)+beforeRun+run)
+		err = s.write(ctx, tx, lineOf(consumer, id)+beforeRun+run)
 	}
 	if err != nil {
 		return err

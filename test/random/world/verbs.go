@@ -47,9 +47,12 @@ const (
 //	message-ids                    the receiver of events takes their message IDs for keys
 //	loops                          "auditing" and "paying" are loops of the program's own, and the broker deletes nothing
 //	fed                            loops of the program's own feed all consumers of each service, and the broker deletes nothing
+//	tenants                        each account is a tenant of the orders
+//	joined                         on real servers, handlers book through the handle of Joined
 var opening = verb{"open", 0, func(*world, step) {}, "mall", []string{
 	"50 paying", "50 manual reconciler", "25 reminders", "15 job", "40 payments-apart", "30 depot-apart", "40 forever", "40 made-keys message-ids",
 	"15 abandon retry-failure", "40 adyen paypal checkout-com gocardless", "20 pivot", "10 dues", "30 loops fed", "30 asks",
+	"25 tenants", "40 joined",
 }}
 
 // verbs are described where they are carried out. These words give a message a cause to fail, which lasts until "fix":

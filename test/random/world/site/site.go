@@ -20,7 +20,7 @@ type Site interface {
 	// Store returns a database as the command oncebox sees it. A restore outdates the result.
 	Store(database int) *roles.Store
 
-	// Book adds a line to the user's table, in a handler's transaction. Books returns the committed lines, in their order.
+	// Book adds a line to the user's table, in a handler's transaction or through the handle of Joined. Books returns the committed lines, in their order.
 	Book(ctx context.Context, tx any, line string) error
 	Books(database int) []string
 

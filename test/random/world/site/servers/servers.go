@@ -21,7 +21,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/oncebox/oncebox/internal/roles"
@@ -77,7 +77,9 @@ func (s *servers) Store(number int) *roles.Store {
 }
 
 func (s *servers) Book(ctx context.Context, tx any, line string) error {
-	_, err := tx.(pgx.Tx).Exec(ctx, `INSERT INTO books (line) VALUES ($1)`, line)
+	_, err := tx.(interface {
+		Exec(context.Context, string, ...any) (pgconn.CommandTag, error)
+	}).Exec(ctx, `INSERT INTO books (line) VALUES ($1)`, line)
 	return err
 }
 
