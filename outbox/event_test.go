@@ -104,6 +104,23 @@ func TestRelay_CountsWhatItPublishesParksAndGivesUp(t *testing.T) {
 	})
 }
 
+func TestRelay_LogsAMessageThatItParksForARetry(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		st, sink := memory.New(), newMemorySink()
+		d := runWithDiary(t, st, sink, outbox.EventDead)
+		sink.failWith(func(one store.Outgoing) error { return map[string]error{"bad": errBroken}[one.ID] })
+		commit(t, st, 0, outbox.Message{Topic: "topic", ID: "bad"})
+		for number := range 5 { // these show that the topic is not at fault
+			time.Sleep(2 * time.Second)
+			commitOne(t, st, 1+number)
+		}
+		events, lines := d.after(10 * time.Second)
+		require.Empty(t, events)
+		require.Contains(t, lines, "WARN message is refused, and is parked for a retry")
+	})
+}
+
 // tidying is a store whose Tidy has given results, and then nothing to do. The zero result stands for a failure.
 type tidying struct {
 	*memory.Store

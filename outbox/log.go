@@ -22,6 +22,7 @@ type voice struct {
 	deaf     bool        // and never will
 	lost     logs.Tally  // buckets
 	keyless  logs.Tally  // messages can't be decrypted
+	refused  logs.Tally  // messages are parked for a fault of their own
 }
 
 // logOut logs an outage of the broker or a topic.
@@ -71,6 +72,12 @@ func (s *session) logLost(ctx context.Context, cause error) {
 func (s *session) logUnreadable(ctx context.Context, one store.Outgoing) {
 	s.voice.keyless.Log(ctx, s.config.Logger, slog.LevelError, "", "outbox: message is parked until a relay has its key",
 		"topic", one.Topic, "message", one.Number, "error", one.Unreadable)
+}
+
+// logRefused logs, at most once a minute for each topic, that a message is parked after its first attempt. The reason may hold data.
+func (s *session) logRefused(ctx context.Context, one store.Outgoing) {
+	s.voice.refused.Log(ctx, s.config.Logger, slog.LevelWarn, one.Topic, "outbox: message is refused, and is parked for a retry",
+		append([]any{"topic", one.Topic, "message", one.Number}, s.roles.Next("outbox", "parked")...)...)
 }
 
 // logRing logs when emptying the ring starts and stops failing.

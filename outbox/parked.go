@@ -298,6 +298,8 @@ func (w *worker) settle(ctx context.Context, due []store.Parked, results []error
 		if o.Dead {
 			one.Attempts = o.Attempts
 			dead = append(dead, one)
+		} else if f.own && o.Attempts == 1 {
+			w.session.logRefused(ctx, one.Outgoing)
 		}
 		outcomes = append(outcomes, o)
 	}

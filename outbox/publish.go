@@ -275,6 +275,8 @@ func (w *worker) tellParked(ctx context.Context, parked []store.Parked) {
 	for _, one := range parked {
 		if one.Dead {
 			dead = append(dead, one)
+		} else if one.Attempts > 0 {
+			w.session.logRefused(ctx, one.Outgoing)
 		}
 	}
 	w.session.tell(ctx, Event{Kind: EventParked, Bucket: w.bucket, Count: len(parked)})
