@@ -1,10 +1,14 @@
 package doctor
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/store"
 )
 
 func connectionChecks() []check {
@@ -94,7 +98,15 @@ func poolerPrepares(f Facts, find finder) {
 	}
 }
 
-// poolBelowConcurrency sums the concurrency of consumers that share a pool. Leased handlers hold no connection.
+// partitionsOf returns how many partitions of Kafka a process of a consumer reads, or 0 if that is not known.
+func partitionsOf(report store.Reported, fact standing.Fact) int {
+	if report.Settings.Broker != "kafka" || fact.Members == nil || *fact.Members == 0 {
+		return 0
+	}
+	return (len(fact.Mark.Next) + *fact.Members - 1) / *fact.Members
+}
+
+// poolBelowConcurrency sums the concurrency, or else the partitions, of consumers that share a pool. Leased handlers hold no connection.
 func poolBelowConcurrency(f Facts, find finder) {
 	type process struct {
 		connections, wanted int
@@ -102,7 +114,8 @@ func poolBelowConcurrency(f Facts, find finder) {
 	}
 	processes := make(map[[16]byte]*process)
 	for _, one := range f.current() {
-		if one.Settings.Path != "transactional" || one.Settings.Concurrency == 0 || one.Link.Connections == 0 {
+		atOnce := cmp.Or(one.Settings.Concurrency, partitionsOf(one, f.standings[one.Consumer.Name]))
+		if one.Settings.Path != "transactional" || atOnce == 0 || one.Link.Connections == 0 {
 			continue
 		}
 		p := processes[one.Process]
@@ -111,7 +124,7 @@ func poolBelowConcurrency(f Facts, find finder) {
 			processes[one.Process] = p
 		}
 		p.connections = max(p.connections, one.Link.Connections)
-		p.wanted += one.Settings.Concurrency
+		p.wanted += atOnce
 		p.consumers[one.Consumer.Name] = true
 	}
 	for _, p := range processes {
