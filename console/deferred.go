@@ -38,12 +38,15 @@ func (v *visit) deferred(ctx context.Context) error {
 	body.Lanes, body.More = body.Lanes[:min(len(body.Lanes), pageSize)], len(body.Lanes) > pageSize
 	var count int64
 	for _, one := range body.Sums {
-		if count += one.Messages; one.Keys > one.Held && len(body.Retries) < maxNamed {
+		if count += waiting(one); one.Keys > one.Held && len(body.Retries) < maxNamed {
 			body.Retries = append(body.Retries, v.order(repair.RetryDeferred{Consumer: one.Consumer}))
 		}
 	}
+	if len(body.Sums) == 0 { // the counts may be older than the list
+		count = int64(len(body.Lanes))
+	}
 	return v.show(ctx, "deferred", page{
-		Title: headline(max(count, int64(len(body.Lanes))), "deferred message"), Body: body,
+		Title: headline(count, "deferred message"), Body: body,
 		Commands: []string{v.command(flags("deferred list", "consumer", body.Consumer)...)},
 	})
 }

@@ -36,7 +36,7 @@ func TestDeferred_AHeldKeyIsFoundAndRedrivenWithoutARelay(t *testing.T) {
 
 	now := d.get("")
 	require.Contains(t, text(now), "1 held key")
-	require.Regexp(t, `Deferred by Messages Oldest Held keys billing 3 \S+ 1 .* when its dead letter is redriven, after 1 attempt, with 2 behind it`, text(d.get(link(now, "3 deferred messages"))))
+	require.Regexp(t, `Deferred by Messages Oldest Held keys billing 2 \S+ 1 .* when its dead letter is redriven, after 1 attempt, with 2 behind it`, text(d.get(link(now, "2 deferred messages"))))
 	require.Contains(t, text(d.get(link(now, "See the letters that hold them"))), "Holds its key: 2 behind it")
 	found := d.send(form{action: "find", Values: url.Values{"text": {"held-2"}}}, http.StatusSeeOther)
 	require.Contains(t, text(d.get(found)), "It is deferred")

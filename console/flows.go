@@ -158,7 +158,7 @@ func waitingAt(f triage.Facts, state store.ConsumerState) (all []tab) {
 	}
 	for _, one := range f.Deferrals {
 		if one.Consumer == state.Name {
-			add(one.Messages, "deferred message", "deferred")
+			add(waiting(one), "deferred message", "deferred")
 			add(one.Held, "held key", "list", "holding", "1")
 		}
 	}

@@ -97,6 +97,8 @@ func TestJobs_SayWhetherTheLastRunHasHappened(t *testing.T) {
 	}
 	d.exec(`UPDATE oncebox.report SET at = at - interval '6 hours' WHERE consumer IN (SELECT id FROM oncebox.consumer WHERE name LIKE 'stopped%')`)
 	require.Contains(t, text(d.get("")), "oncebox jobs run failed --at "+night.UTC().Format(time.RFC3339), "without a time, it would run for now")
+	require.NotContains(t, d.get("list"), `<option value="done"`, "a job has no messages to filter")
+	require.Contains(t, d.get("trail"), `<option value="done"`)
 	page := d.get(link(d.get(""), "See the jobs"))
 	require.NotContains(t, page, "<mark")
 	const at = `\d+.\w+.[\d:]+`

@@ -104,6 +104,11 @@ func (l look) consumer(name string) (state store.ConsumerState, known bool) {
 	return l.Consumers[at], true
 }
 
+// IsJob reports whether a consumer's name is that of a job.
+func (l look) IsJob(name string) bool {
+	return slices.ContainsFunc(l.Jobs, func(one triage.Job) bool { return one.Name == name })
+}
+
 // LiveSagas counts the instances that are in progress.
 func (l look) LiveSagas() (count int64) {
 	for _, one := range l.Consumers {
@@ -130,11 +135,14 @@ type tab struct {
 	Count      int64
 }
 
+// waiting counts deferred messages without the copies by which dead letters hold their keys.
+func waiting(of store.Deferrals) int64 { return of.Messages - of.Held }
+
 // tabs returns the navigation.
 func (c *Console) tabs(l look) []tab {
 	var deferred int64
 	for _, one := range l.Deferrals {
-		deferred += one.Messages
+		deferred += waiting(one)
 	}
 	all := []tab{
 		{"./", "Now", int64(len(l.Troubles))}, {"consumers", "Consumers", int64(len(l.pauses))}, {"letters", "Letters", l.counts[triage.DeadLetters]},

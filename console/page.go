@@ -73,7 +73,7 @@ type page struct {
 
 func (c *Console) parse() (*template.Template, error) {
 	return template.New("").Funcs(template.FuncMap{
-		"age": triage.Age, "pattern": triage.Pattern, "masked": mask.Addresses, "words": repair.WordsFor, "cause": triage.CauseOf, "class": triage.ClassText, "step": triage.StepOf, "instance": triage.InstanceOf, "link": link,
+		"waiting": waiting, "age": triage.Age, "pattern": triage.Pattern, "masked": mask.Addresses, "words": repair.WordsFor, "cause": triage.CauseOf, "class": triage.ClassText, "step": triage.StepOf, "instance": triage.InstanceOf, "link": link,
 		"id": idOf, "short": short, "when": when, "number": number, "capped": capped, "plural": plural,
 		"split": strings.Split, "isFlag": regexp.MustCompile(`^--[a-z-]{1,20}$`).MatchString,
 		"sign": signOf, "path": func(sign string) string { return signs[sign] }, "place": triage.PlaceOf, "howToFind": howToFind,

@@ -134,7 +134,10 @@ func GroupLanes(lanes []store.DeferredLane) (all []LaneGroup) {
 		if !known {
 			at, places[of], all = len(all), len(all), append(all, LaneGroup{DeferredLane: one})
 		}
-		all[at].Messages, all[at].Attempts = all[at].Messages+1+one.Behind, max(all[at].Attempts, one.Attempts)
+		all[at].Messages, all[at].Attempts = all[at].Messages+one.Behind, max(all[at].Attempts, one.Attempts)
+		if one.HeldBy == [16]byte{} { // otherwise it is a dead letter
+			all[at].Messages++
+		}
 	}
 	slices.SortStableFunc(all, func(a, b LaneGroup) int { return cmp.Compare(b.Messages, a.Messages) })
 	return all
