@@ -194,6 +194,7 @@ func TestUse_TheNearestCommandOrFlagIsSuggestedAndNoKeyIsEchoed(t *testing.T) {
 		"stuck -json":                 `there is no flag "-json"; did you mean --json?`,
 		"claims forget -why=secret":   `there is no flag "-why"; did you mean --why?`,
 		"claims forget --wh secret":   `there is no flag "--wh"; did you mean --who or --why?`,
+		"jobs run -nightly":           "there is no such flag; if it is a name that begins with a dash, put it last, behind --",
 		"claims show --secret-key":    "there is no such flag; see `oncebox claims show --help`",
 		"claims show -secret-key=yes": "there is no such flag; see `oncebox claims show --help`",
 	} {

@@ -76,9 +76,13 @@ func TestRecords_OneWhoseOwnerLivesIsLeftAlone(t *testing.T) {
 func TestRecords_OneThatIsTriedAgainShowsWhyItHasFailed(t *testing.T) {
 	b := setup(t)
 	lease := b.own("1", time.Hour)
-	require.NoError(t, b.ReleaseRecord(t.Context(), lease, store.Release{Repeatable: true, Reason: "permission denied for table report"}))
+	require.NoError(t, b.ReleaseRecord(t.Context(), lease, store.Release{Repeatable: true, Reason: "no mailbox ann@example.com"}))
 	out, _ := b.do(0, "records", "show", lease.ClaimID.String())
-	require.Regexp(t, `reason +permission denied for table report`, out)
+	require.Regexp(t, `reason +no mailbox #\n`, out)
+	out, _ = b.do(0, "records", "show", lease.ClaimID.String(), "--json")
+	require.NotContains(t, out, "ann@")
+	out, _ = b.do(0, "records", "show", lease.ClaimID.String(), "--provider-keys")
+	require.Regexp(t, `reason +no mailbox ann@example.com\n`, out)
 }
 
 func TestRecords_KeysOfProvidersAreShownOnlyWhenThatIsAskedFor(t *testing.T) {

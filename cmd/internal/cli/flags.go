@@ -63,6 +63,9 @@ func wrongFlag(command *cobra.Command, err error) error {
 		if meant := nearestFlags(command, typed); len(meant) > 0 {
 			return WrongUse("there is no flag %q; did you mean %s?", dashes+typed, strings.Join(meant, " or "))
 		}
+		if dashes == "-" && strings.ContainsAny(command.Use, "<[") && typed == wrong.GetSpecifiedShortnames() {
+			return WrongUse("there is no such flag; if it is a name that begins with a dash, put it last, behind --")
+		}
 	}
 	return WrongUse("there is no such flag; see `%s --help`", command.CommandPath())
 }

@@ -167,7 +167,7 @@ func showRecordCommand() *cobra.Command {
 		Long: "Show a record, with its calls to providers.\n\n" + fmt.Sprintf(cli.ByKeyOrID, "records show"),
 	}
 	of.Add(command)
-	command.Flags().BoolVar(&keys, "provider-keys", false, "show the provider keys, to search for them at the provider")
+	command.Flags().BoolVar(&keys, "provider-keys", false, "show the provider keys, to search for them at the provider, and the unmasked error")
 	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st store.Repairs, args []string) error {
 		id, err := of.ClaimOr(command, args)
 		if err != nil {
@@ -183,7 +183,9 @@ func showRecordCommand() *cobra.Command {
 		}
 		view := fullViewOf(ctx, s, one, found)
 		if one.Record.Status != dedup.Completed { // else it is why an earlier run had failed
-			view.Reason = one.Reason
+			if view.Reason = one.Reason; !keys {
+				view.Reason = triage.Pattern(one.Reason)
+			}
 		}
 		switch {
 		case repair.IsUnbooked(one) && repair.CanBook(s.Roles()):
