@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"regexp"
 	"slices"
 	"time"
 
@@ -202,14 +201,8 @@ func (f failures) Error(_ string, err error, fields watermill.LogFields) {
 	if engine.AsksToWait(err) {
 		level, text = slog.LevelInfo, "message waits, as its handler has asked"
 	}
-	if claim := claimInError.FindStringSubmatch(err.Error()); claim != nil {
-		about = append(about, "claim", claim[1])
-	}
-	f.tally.Log(context.Background(), f.to, level, name+" "+cause, text, about...)
+	f.tally.Log(context.Background(), f.to, level, name+" "+cause, text, append(about, engine.ClaimOf(err)...)...)
 }
-
-// claimInError is how a consumer begins the error of a delivery.
-var claimInError = regexp.MustCompile(`^consumer \S+: claim ([0-9a-f-]{36}):`)
 
 // lockOrder has strict consumers on database/sql lock the keys of what they publish with an order tag. That driver writes a message at
 // once, so another transaction could commit before it. On pgx the message is written with the COMMIT, and other stores lock by themselves.

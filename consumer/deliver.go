@@ -96,7 +96,8 @@ func (c *core) deliver(ctx context.Context, d Delivery, handle func(context.Cont
 			return err
 		}
 		if !engine.IsBlameless(err) {
-			c.shared.LogFault(ctx, slog.LevelWarn, "message has failed, and is retried", "topic", d.Topic, "cause", mask.Pattern(err.Error()))
+			c.shared.LogFault(ctx, slog.LevelWarn, "message has failed, and is retried",
+				append([]any{"topic", d.Topic, "cause", mask.Pattern(err.Error())}, engine.ClaimOf(err)...)...)
 		}
 		deadline.Sleep(ctx, min(delay.Or(DefaultNackDelay), MaxNackHold))
 	}

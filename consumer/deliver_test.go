@@ -57,6 +57,16 @@ func TestDeliver_RetriesByItselfAndSpendsNoAttemptOnAnOutage(t *testing.T) {
 	})
 }
 
+func TestDeliver_LogsTheClaimOfAMessageThatItRetries(t *testing.T) {
+	t.Parallel()
+	var log bytes.Buffer
+	b, runs := setup(t, func(c *consumer.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) }), 0
+	require.NoError(t, b.Deliver(t.Context(), delivery("1", "{}"), putting("1", &runs, errors.New("no stock"))))
+	claim, err := dedup.NewClaimID("billing", dedup.Key{Scope: dedup.Global, ID: "1"})
+	require.NoError(t, err)
+	require.Regexp(t, "message has failed, and is retried.* claim="+claim.String(), log.String())
+}
+
 func TestDeliver_KeepsWhatFailsAsALetterThatARedeliveryDoesNotRun(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -102,3 +102,10 @@ func TestNew_NamesThePartOfADescriptionThatIsWrong(t *testing.T) {
 		require.ErrorContains(t, err, fault)
 	}
 }
+
+func TestStandardWebhooks_WithOnlyASecretSaysWhatComesFirst(t *testing.T) {
+	t.Parallel()
+	_, err := webhook.New(memory.New(), webhook.Config{Sender: webhook.StandardWebhooks("whsec_c2VjcmV0")})
+	require.ErrorContains(t, err, "takes the sender's name first")
+	require.NotContains(t, err.Error(), "c2VjcmV0")
+}

@@ -15,7 +15,7 @@ import (
 // ErrWindowOver means that an earlier call took effect, or may have, and that the provider may
 // have forgotten it: calling again may charge again, so no call was made. Ask the provider what
 // became of the first one, then settle the claim.
-var ErrWindowOver = errors.New("provider may have forgotten an earlier call, and calling again may charge again; ask it what happened")
+var ErrWindowOver = errors.New("provider may have forgotten an earlier call, and calling again may repeat its effect; ask it what happened")
 
 // ErrParametersDiffer means that a call was made before with other parameters or credentials, so no call was
 // made. Name the calls by [WithStep] only if they are two: each step has its own key, so a retry would charge again. Else

@@ -25,7 +25,7 @@ func CheckRetention(profile Profile, retention, horizon time.Duration) error {
 		refuse("retention: %v is not positive", retention)
 	}
 	if horizon > 0 && retention <= horizon {
-		refuse("retention: %v does not exceed the horizon %v: a message that comes back after it charges again", retention, horizon)
+		refuse("retention: %v does not exceed the horizon %v: a message that comes back after it takes effect again", retention, horizon)
 	}
 	if retention < profile.Window {
 		refuse("retention: %v is shorter than the %v for which %s remembers keys: a message that comes back meanwhile gets the answer to its first generation",

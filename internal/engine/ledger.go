@@ -132,7 +132,7 @@ func (c calls) Waives(ctx context.Context, rule operations.Rule) (bool, error) {
 	switch {
 	case !is, rule == operations.SameToken && c.lease.LockVersion == 1:
 	case rule == operations.SameToken:
-		c.of.LogFault(ctx, slog.LevelWarn, "retry carries a token of an unknown account: under another account it would charge again",
+		c.of.LogFault(ctx, slog.LevelWarn, "retry carries a token of an unknown account: under another account it would take effect again",
 			"claim", c.lease.ClaimID.String(), "next", "fetch tokens through the transport, or name the account in TransportConfig.Parameters")
 	case rule == operations.SameEndpoint:
 		c.of.LogFault(ctx, slog.LevelWarn, "retry leaves out a call that may have taken effect, and goes to another endpoint: if one stands for the other, it takes effect twice",
@@ -142,7 +142,7 @@ func (c calls) Waives(ctx context.Context, rule operations.Rule) (bool, error) {
 			"claim", c.lease.ClaimID.String(), "next", "if they are different calls, give the second its own provider.WithStep once no retry is open")
 	case !c.of.warnedOfCredentials.Swap(true):
 		c.of.config.Logger.WarnContext(ctx, "consumer has run under an earlier release, so its retries may use other credentials", "consumer", c.of.config.Name,
-			"risk", "a retry under another account charges again", "next", "list the account's API key in provider.TransportConfig.SameAccount")
+			"risk", "a retry under another account takes effect again", "next", "list the account's API key in provider.TransportConfig.SameAccount")
 	}
 	return is, err
 }

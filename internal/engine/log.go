@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"regexp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -66,8 +67,22 @@ func (c *Core) logDeadLetter(ctx context.Context, d *delivery, event Event, reas
 
 // causeOf returns the reason of a letter as the console shows it. A log has more readers, so it gets no word of the message either.
 func (d *delivery) causeOf(reason error, class dedup.Class) string {
-	texts := append(slices.Collect(maps.Values(d.letter.Metadata)), d.key.ID, d.key.Scope, string(d.letter.Payload))
+	texts := append(slices.Collect(maps.Values(d.letter.Metadata)), string(d.letter.Payload))
+	if d.id.Typed == nil || d.key.Scope != d.id.Typed.StandIn().Scope { // those words are not the message's
+		texts = append(texts, d.key.ID, d.key.Scope)
+	}
 	return mask.Without(parked.Plainly(parked.Pattern(reason.Error(), class == dedup.ClassInvalidKey)), texts...)
+}
+
+// claimInError is how a consumer begins the error of a delivery.
+var claimInError = regexp.MustCompile(`^consumer \S+: claim ([0-9a-f-]{36}):`)
+
+// ClaimOf returns the attribute for a log that has the claim of a failed delivery, or nil if its error names none.
+func ClaimOf(err error) []any {
+	if claim := claimInError.FindStringSubmatch(err.Error()); claim != nil {
+		return []any{"claim", claim[1]}
+	}
+	return nil
 }
 
 // logAbandoned reports a message that was acked although it is unknown whether it has taken effect.

@@ -36,7 +36,7 @@ func ForNeed(need triage.Need) NeedAdvice {
 	}
 	return map[triage.Kind]NeedAdvice{
 		triage.UnknownOutcomes: {records(store.ChooseUnresolved), nil,
-			"A customer may have been charged. Providers remember a call only for a while. What their exports prove is finished by oncebox reconcile --finish."},
+			"A call may have taken effect, such as a charge. Providers remember a call only for a while. What their exports prove is finished by oncebox reconcile --finish."},
 		triage.PaidUnbooked: {records(store.ChooseUnresolved), nil,
 			"The provider's export shows these payments. Make their handler's writes by hand, and then complete each record."},
 		triage.LateEffects: {ListLetters{triage.Selection{Consumer: name, Prospect: store.Undone}}, nil,

@@ -157,7 +157,7 @@ type Words struct {
 
 var prospectWords = map[store.Prospect]Words{
 	store.Runs:             {"will run", "Nothing has taken effect yet."},
-	store.RunsWithSameKeys: {"will run with the same provider keys", "The provider recognises the earlier call, and does not charge again."},
+	store.RunsWithSameKeys: {"will run with the same provider keys", "The provider recognises the earlier call, and does not repeat its effect."},
 	store.WindowOver:       {"will come back as unknown", "The provider may have forgotten the earlier call, so it is not made again."},
 	store.NoKey:            {"will come back unless the consumer is changed", flawWords[triage.OtherFlaw].is + " " + lateCopy},
 	store.AlreadyDone:      {"will stay: already done", "Another message or an operator has completed it, or a compensation has cancelled it. It can be dropped."},

@@ -208,6 +208,32 @@ func TestCancel_DoesNotMissAMessageThatIsYoungerThanItsTransaction(t *testing.T)
 	require.ErrorIs(t, err, store.ErrConflict)
 }
 
+func TestDeferred_KeepsANewCauseAndItsMessage(t *testing.T) {
+	t.Parallel()
+	keys, err := sealed.New()
+	require.NoError(t, err)
+	for _, config := range []mongodb.Config{{}, {Encryption: keys}} {
+		b, of := bedIn(t, replicaSet.database(t), config), store.Retrier{Consumer: billing, Topic: "t"}
+		take := func() store.Due {
+			taken, _, err := b.TakeDeferred(t.Context(), of, 1, time.Minute)
+			require.NoError(t, err)
+			require.Len(t, taken, 1)
+			return taken[0]
+		}
+		_, err = b.Defer(t.Context(), store.Deferred{
+			ID: [16]byte{1}, Lane: [16]byte{2}, Consumer: billing, Topic: "t", MessageID: "m", Metadata: map[string]string{headers.Cause: "old"}, Payload: []byte("order"),
+		}, 0)
+		require.NoError(t, err)
+		due := take()
+		due.Metadata[headers.Cause], due.Amended = "new", true
+		require.NoError(t, b.ReturnDeferred(t.Context(), due, 0))
+		lanes, err := b.ListLanes(t.Context(), billing.Name, 10)
+		require.NoError(t, err)
+		due = take()
+		require.Equal(t, []string{"new", "m", "order"}, []string{lanes[0].Cause, due.MessageID, string(due.Payload)})
+	}
+}
+
 func TestLetter_LargerThanADocumentIsKeptRedrivenAndDeletedWhole(t *testing.T) {
 	t.Parallel()
 	keys, err := sealed.New()
