@@ -80,6 +80,28 @@ func TestHoldKey_NoMessagePassesOneOfANewType(t *testing.T) {
 	}
 }
 
+func TestHoldKey_ARebuildPublishesNothingForADroppedLetterOfANewType(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := simulate(t)
+		s := m.ledgerOf(consumer.HoldKey, false)
+		m.broker.Send("accounts", consumertest.Value(t, s, accountFrozen{"1", "a"})())
+		m.broker.Send("accounts", consumertest.Value(t, s, accountFrozen{"2", "a"})())
+		m.run(s, time.Minute)
+		m.do(repair.Drop{Order: byAnn, Letters: only(m.forecasts()[0])})
+
+		s = m.service()
+		for _, name := range []string{"ledger", "ledger-2"} {
+			oncebox.Handle(s, name, "accounts", func(context.Context, *memory.Tx, accountMoved) error { return nil })
+			oncebox.Handle(s, name, "accounts", func(ctx context.Context, _ *memory.Tx, e accountFrozen) error { return oncebox.Publish(ctx, "notices", e) })
+		}
+		oncebox.Handle(s, "notifying", "notices", func(_ context.Context, tx *memory.Tx, e accountFrozen) error { return tx.Append("notices", e.ID) })
+		s.Configure(func(c *oncebox.Settings) { c.Rebuilds = "ledger" }, "ledger-2")
+		m.run(s, time.Minute)
+		require.Equal(t, "2", m.lines("notices"))
+	})
+}
+
 func TestHoldKey_WarnsOfANewTypeWhoseKeyIsUnknown(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

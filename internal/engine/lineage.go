@@ -99,6 +99,10 @@ func (c *Transactional) wasSent(ctx context.Context, of *rebuild.Lineage, d *del
 		isRebuild := i < len(of.Earlier)-1
 		if held == nil {
 			left = append(left, rebuild.Unfinished{Claim: claim.ID, Letters: c.lettersAt(name, isRebuild, d, dedup.ClaimID{})})
+			if d.id.Typed != nil { // it may have had no handler there
+				standIn, _ := dedup.NewClaimID(name, d.id.Typed.StandIn()) // that key is valid
+				left = append(left, rebuild.Unfinished{Claim: standIn})
+			}
 		} else if held.Record.Status == dedup.Failed {
 			left = append(left, rebuild.Unfinished{Claim: claim.ID, Own: c.lettersAt(name, isRebuild, d, claim.ID)})
 		}

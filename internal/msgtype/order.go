@@ -93,12 +93,12 @@ func (m *typedMessage) valueForOrder() (reflect.Value, error) {
 	return value, err
 }
 
-// entity returns the ordering key of a message whose type has one. With HoldKey, a message that can't be decoded has that of its
-// readable members.
+// entity returns the ordering key of a message whose type has one. With HoldKey or a tenant, a message that can't be decoded has
+// that of its readable members.
 func (m *typedMessage) entity() string {
 	k := m.route.Type
 	value, err := m.valueForOrder()
-	if err != nil && !unavailable.IsOutage(err) && m.settings.Defer.OnDead == consumer.HoldKey {
+	if err != nil && !unavailable.IsOutage(err) && (m.settings.Defer.OnDead == consumer.HoldKey || k.tenant != nil) {
 		if key := k.salvageOrder(m.sent.Payload, m.sent.Metadata); key != "" {
 			return key
 		}

@@ -145,6 +145,16 @@ func (a *audit) mayBePassed(consumer string, one sentCopy) bool {
 		a.used.lets(a.goneBy(consumer, one), true)
 }
 
+// awaitsHandler reports whether a message may be held behind a credit whose handler is still to be deployed.
+func (a *audit) awaitsHandler(consumer string, one sentCopy) bool {
+	ahead := a.ledger.copies[a.ledger.from[consumer]:]
+	if at := slices.Index(ahead, one); at >= 0 && a.ledger.passable[lineOf(consumer, one.id)] == nil { // a redrive puts it behind the later ones
+		ahead = ahead[:at]
+	}
+	return a.noHandler && mentions(a.story, "hold") &&
+		slices.ContainsFunc(ahead, func(first sentCopy) bool { return first.unhandled && first.of.account() == one.of.account() })
+}
+
 // checkReader checks one consumer of orders, message by message.
 func (a *audit) checkReader(name string) {
 	shop, owed := a.homes["shop"], a.ledger.copies[a.ledger.from[name]:]
@@ -158,17 +168,12 @@ func (a *audit) checkReader(name string) {
 	isGone := func(one sentCopy) bool { return a.used.lets(a.goneBy(name, one), true) }
 	for i, one := range owed {
 		line := lineOf(name, one.of.Name)
-		ahead := owed[:i]
-		if a.ledger.passable[lineOf(name, one.id)] != nil { // a redrive puts it behind the later ones
-			ahead = owed
-		}
-		isHeld := mentions(a.story, "hold") && slices.ContainsFunc(ahead, func(first sentCopy) bool { return first.unhandled && first.of.account() == one.of.account() })
-		if a.isGivenUp(name, one.of) || a.noHandler && (one.unhandled || isHeld && !a.has(name, one.of)) {
+		if a.isGivenUp(name, one.of) || a.noHandler && one.unhandled || a.awaitsHandler(name, one) && !a.has(name, one.of) {
 			continue
 		}
 		a.expect(a.has(name, one.of) || isGone(one), vanished, "a line of "+name+" is missing", line)
 		for _, later := range owed[i+1:] {
-			if later.of == one.of && later.cents != one.cents {
+			if later.of == one.of && later.cents != one.cents && !a.awaitsHandler(name, later) {
 				a.expect(a.ledger.work[shop.number].reused[line] || isGone(one) || isGone(later), vanished, "in "+name+", a reused key makes no letter", line)
 			}
 			passes := first(later.of) > i && later.of.account() == one.of.account() && place(later) >= 0 && place(later) < place(one)
@@ -195,7 +200,10 @@ func (a *audit) checkInvoice(one *intent) {
 		a.owe(a.used.lets(unpublishedIsListed, one.unpublished) || slices.ContainsFunc(a.ledger.copies, isGone), "the event of a handled message is not published", "invoice", one)
 	}
 	// A restore keeps the invoice, and loses the reminder that waited. Only another run makes that again.
-	if published > 0 && a.setup.Has("reminders") && (len(a.homes["shop"].restores) == 0 || !slices.ContainsFunc(a.ledger.copies, isGone)) {
+	runsNoMore := func(sent sentCopy) bool {
+		return isGone(sent) || sent.of == one && !a.has("billing", one) && a.awaitsHandler("billing", sent)
+	}
+	if published > 0 && a.setup.Has("reminders") && (len(a.homes["shop"].restores) == 0 || !slices.ContainsFunc(a.ledger.copies, runsNoMore)) {
 		a.oweLine("reminding", one)
 	}
 	charged := a.moved[lineOf("charge", one.Name)] > 0

@@ -2,6 +2,9 @@ package world
 
 // mendedStories have each shown a fault once. A test plays them in memory and on real servers.
 var mendedStories = []string{
+	"open mall tenants; kill shop before; send o3 flaky; send o6 unreadable",
+	"open mall forever; send o1 unreadable; fix all; attend all; reuse o1; stop shop; sleep 960h",
+	"open mall reminders; send o1 credit; deploy shop hold; send o2; restore shop",
 	"open mall tenants joined; deploy shop hold; send o3 credit; send o5",
 	"open mall joined; send o2; lose depot; checkout c6 layaway; away bank; rebuild billing; restore shop; drop billing-2; kill depot 8",
 	"open mall manual payments-apart; kill depot; checkout c1 flaky split; wait 20m; kill payments 10; wait 20m",

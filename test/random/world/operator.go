@@ -460,7 +460,7 @@ func (w *world) giveUp(s step) {
 	o := w.operatorAt(w.homes[r.service], nil)
 	for _, l := range o.letters(repair.ListLetters{Selection: triage.Selection{Consumer: r.name, Prospect: store.Runs}}) {
 		hasFailed := l.Letter.Class == dedup.ClassPermanent || l.Letter.Class == dedup.ClassExhausted
-		if !hasFailed || w.hasEffect(l.effect, l.intent) {
+		if !hasFailed || triage.FlawOf(l.Letter) == triage.NoHandler || w.hasEffect(l.effect, l.intent) {
 			continue
 		}
 		o.do(repair.Drop{Letters: l.only()})
