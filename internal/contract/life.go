@@ -54,6 +54,14 @@ func (c *Contract) Seen() (last time.Time) {
 	return last
 }
 
+// EndedBy returns a time by which all deployments of a retired consumer had ended, or zero if it is not retired.
+func (c *Contract) EndedBy() time.Time {
+	if end := c.Seen().Add(endsAfter); !slices.ContainsFunc(c.Deployments, func(d Deployment) bool { return d.Seen.IsZero() }) && len(c.Deployments) > 0 && end.Before(c.Retired) {
+		return end
+	}
+	return c.Retired
+}
+
 // OnlyObserves reports whether the consumer has last started in observe mode, and no process is known to enforce. c may be nil.
 func (c *Contract) OnlyObserves(now time.Time) bool {
 	return c != nil && c.Observer != nil && !c.IsUp(now)

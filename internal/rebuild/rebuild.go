@@ -26,7 +26,7 @@ type Lineage struct {
 	Before time.Time `json:"before,omitzero"`
 	// Retention is the shortest that they have for claims; zero if it is unknown.
 	Retention time.Duration `json:"retention,omitempty"`
-	// Until is when the others were found to be retired, or zero. They have seen no later message.
+	// Until is zero while the others are not retired, and then a time by which they had ended. They have seen no later message.
 	Until time.Time `json:"until,omitzero"`
 	// Signs means that it takes the claim [SignOf] when it sends. Release d158059e does not, and drops this member.
 	Signs bool `json:"signs,omitempty"`

@@ -176,8 +176,10 @@ func (r *Deployment) enterRebuilds(s lifecycle.State, all contracts, now time.Ti
 		own := r.named(name)
 		alone := own != nil && own.Outset.Rebuilds == "" && !slices.ContainsFunc(one.Earlier, mayRun)
 		switch open := one.Until.IsZero(); {
-		case open && (alone || isRetired(name)):
-			one.Until, one.Replaced = now, one.Replaced || alone
+		case open && alone:
+			one.Until, one.Replaced = all.endOf(one.Earlier, now), true
+		case open && isRetired(name):
+			one.Until = now
 		case !open && own != nil && !alone:
 			one.Until, one.Joined = time.Time{}, now
 		}
@@ -195,6 +197,18 @@ func (r *Deployment) enterRebuilds(s lifecycle.State, all contracts, now time.Ti
 			s.Rebuilds[one.Name] = lifecycle.Rebuild{Lineage: *began.Lineage, Joined: now}
 		}
 	}
+}
+
+// endOf returns a time after which none of these consumers has had a process. A message that has come since is new, however long it has waited.
+func (all contracts) endOf(names []string, now time.Time) (end time.Time) {
+	for _, name := range names {
+		ended := all.of(name).EndedBy()
+		if ended.IsZero() || ended.After(now) {
+			return now
+		}
+		end = restore.Later(end, ended)
+	}
+	return cmp.Or(end, now)
 }
 
 // refuseReplaced is for a retired consumer that comes back after its rebuild has gone on alone.

@@ -2,6 +2,7 @@ package world
 
 // mendedStories have each shown a fault once. A test plays them in memory and on real servers.
 var mendedStories = []string{
+	"open mall forever; rebuild billing; replace billing; retire billing; away payments; send o1; sleep 960h",
 	"open mall tenants; kill shop before; send o3 flaky; send o6 unreadable",
 	"open mall forever; send o1 unreadable; fix all; attend all; reuse o1; stop shop; sleep 960h",
 	"open mall reminders; send o1 credit; deploy shop hold; send o2; restore shop",
