@@ -2,6 +2,8 @@ package outbox
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/failpoint"
@@ -52,6 +54,7 @@ func (s *session) openWindows(ctx context.Context) error {
 			timer.Reset(soon)
 			continue
 		}
+		s.awaitRound(ctx, looked)
 		looked = time.Now()
 		found, err := s.open(ctx)
 		if err != nil {
@@ -89,7 +92,10 @@ func (s *session) open(ctx context.Context) (found bool, err error) {
 	taken := s.takeIdle()
 	windows := make(map[int]window)
 	cursors, err := s.saveRound(ctx, taken)
-	defer func() { s.handOut(taken, cursors, windows) }()
+	defer func() {
+		s.handOut(taken, cursors, windows)
+		s.handed = slices.AppendSeq(s.handed[:0], maps.Keys(windows))
+	}()
 	if s.last = (store.Opening{}); len(cursors) == 0 {
 		return false, err
 	}

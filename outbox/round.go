@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/oncebox/oncebox/internal/destination"
 	"github.com/oncebox/oncebox/internal/rounds"
 	"github.com/oncebox/oncebox/store"
 )
@@ -47,6 +48,30 @@ func (s *stream) between() time.Duration {
 		return sharedRound
 	}
 	return minPoll
+}
+
+// longestRound is for how long a slow bucket holds up the next round.
+const longestRound = 100 * time.Millisecond
+
+// awaitRound waits until the last round is published, if the sink sends one at a time. Otherwise the buckets would fall into groups that
+// take turns, and a message could wait for three transactions.
+func (s *session) awaitRound(ctx context.Context, began time.Time) {
+	if !destination.Behind(s.Relay).Gathers {
+		return
+	}
+	isBusy := func() bool {
+		s.turn.Lock()
+		defer s.turn.Unlock()
+		return slices.ContainsFunc(s.handed, func(bucket int) bool { _, idle := s.idle[bucket]; return !idle && s.buckets[bucket] != nil })
+	}
+	ctx, cancel := context.WithDeadline(ctx, began.Add(longestRound))
+	defer cancel()
+	for ctx.Err() == nil && isBusy() {
+		select {
+		case <-s.asked:
+		case <-ctx.Done():
+		}
+	}
 }
 
 // saveRound saves those of the cursors that their workers have left to it. It stops the workers whose lease is lost, and returns the others'.

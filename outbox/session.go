@@ -64,6 +64,7 @@ type session struct {
 	high   int64         // of the last poll
 	polls  int           // since one asked for tidying
 	stream stream
+	handed []int // the buckets that got a window in the last round
 
 	// turn guards the rest. renew holds it while saving idle cursors, so that none is saved after its bucket
 	// has advanced. Buckets in opening belong to the opener, which signals opened when it is done with them.

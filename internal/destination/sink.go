@@ -15,6 +15,8 @@ type Sink struct {
 	Route func(message store.Outgoing) string
 	// Answers reports whether this process reaches a working broker.
 	Answers func(ctx context.Context) bool
+	// Gathers means that it sends the pages of a round together, and one round at a time.
+	Gathers bool
 }
 
 // Handle is embedded by our sinks and by the relay, under an unexported name. That adds no method to their API.

@@ -40,6 +40,8 @@ const (
 	RelaySaving = "relay_saving"
 	// RelayWindow: a new window is opened, nothing of it is read.
 	RelayWindow = "relay_window"
+	// KafkaCommit: the records of a round are stored, and their transaction is open.
+	KafkaCommit = "kafka_commit"
 	// RelayHandOver: the relay is stopping, and still owns its buckets.
 	RelayHandOver = "relay_hand_over"
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -14,55 +13,46 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// bucket publishes one bucket under one epoch. Its worker calls it from one goroutine.
-//
-// Invariant: the producer is never recreated, because a new one would fence a later owner. A producer
-// that reconnects keeps its producer epoch, which the broker refuses once there is a later owner.
+// bucket publishes one bucket, from one takeover on. Its worker calls it from one goroutine, and waits while a round uses it.
 type bucket struct {
-	config Config
+	sink   *Transactional
+	apart  *transactor
 	epoch  int64
 	number int
-	id     string // transactional
 	key    string // of its record of numbers
-	// client is its producer, which connects when it is first used. shared is the client of all buckets.
-	client, shared *kgo.Client
-	terms          *topicTerms
+	name   string // see headerOwner
 
-	// fence is nil if the producer was readied at the takeover.
-	fence *fence
-
-	resumed     bool // what earlier producers have left is known
-	numbers     numbers
-	transaction int64
-	// unsure holds the messages of transaction unsureAt, whose outcome is unknown.
-	unsure   []store.Outgoing
-	unsureAt int64
-	// dirty means that the last transaction has to be aborted before the next begins.
-	dirty bool
-	// committing means that its commit has had no answer, and has to be sent again first.
-	committing bool
+	// resumed means that what earlier owners have left is known, and lost that there has been another owner since.
+	resumed, lost bool
+	seen          position
+	numbers       numbers
+	transaction   int64
+	unsure        *unsure // or nil
 }
 
-func newBucket(config Config, shared *kgo.Client, terms *topicTerms, from outbox.Takeover) (*bucket, error) {
-	key, id := fmt.Sprintf("%s/%d", from.Origin, from.Bucket), fmt.Sprintf("%s-%s-%d", config.IDPrefix, from.Origin, from.Bucket)
-	client, err := kgo.NewClient(config.unbounded().producing(
-		kgo.ManualFlushing(), // or the first records are sent alone; a request costs as much as hundreds of records
-		kgo.TransactionTimeout(transactionPages*config.PublishTimeout),
-		kgo.TransactionalID(id),
-		kgo.RecordPartitioner(partitioner{config.Partitioner, config.Numbers, from.Bucket}),
-	)...)
-	if err != nil {
-		return nil, fmt.Errorf("open producer: %w", err)
+// unsure is a commit whose outcome is unknown, with the offset of its numbers.
+type unsure struct {
+	messages []store.Outgoing
+	offset   int64
+}
+
+// usual returns the producer for what is beyond doubt.
+func (b *bucket) usual() *transactor {
+	if b.sink.suspects.has(b.key) {
+		return b.apart
 	}
-	return &bucket{config: config, epoch: from.Epoch, number: from.Bucket, id: id, key: key, client: client, shared: shared, terms: terms, numbers: make(numbers)}, nil
+	return b.sink.together
 }
 
 // publish sends the page's messages that are not published yet.
 func (b *bucket) publish(ctx context.Context, page outbox.Page) []error {
-	if b.dirty || !b.resumed {
-		if err := b.connect(ctx); err != nil {
+	if b.unsure != nil {
+		if _, err := b.settle(ctx); err != nil {
 			return all(page.Messages, err)
 		}
+	}
+	if b.catchUp(ctx); b.lost {
+		return all(page.Messages, errOvertaken)
 	}
 	b.numbers.forget(page.Round, page.Inherited)
 	results := make([]error, len(page.Messages))
@@ -73,17 +63,18 @@ func (b *bucket) publish(ctx context.Context, page outbox.Page) []error {
 			messages, places = append(messages, one), append(places, i)
 		}
 	}
-	for i, err := range b.sendApart(ctx, messages, page.Round) {
+	for i, err := range b.sendInSteps(ctx, messages, page.Round) {
 		results[places[i]] = err
 	}
 	return results
 }
 
-// sendApart sends first what is beyond doubt, then each key's first message that may be refused, and then the rest of those keys.
-func (b *bucket) sendApart(ctx context.Context, messages []store.Outgoing, round int64) []error {
-	doubts := b.terms.doubted(ctx, messages, b.config.Topic)
+// sendInSteps sends first what is beyond doubt, with the round. Then it sends apart each key's first message that may be refused, and then
+// the rest of those keys.
+func (b *bucket) sendInSteps(ctx context.Context, messages []store.Outgoing, round int64) []error {
+	doubts := b.sink.terms.doubted(ctx, messages, b.sink.config.Topic, &b.sink.suspects)
 	if doubts == nil {
-		return b.send(ctx, messages, round)
+		return b.send(ctx, b.usual(), messages, round)
 	}
 	var steps [3][]int
 	behind := make(map[string]bool)
@@ -99,15 +90,16 @@ func (b *bucket) sendApart(ctx context.Context, messages []store.Outgoing, round
 	results := all(messages, outbox.ErrNotTried)
 	var before []store.Outgoing
 	var failed []error
+	by := b.usual()
 	for _, step := range steps {
-		if b.dirty {
+		if slices.ContainsFunc(failed, halts) {
 			break
 		}
 		some := make([]store.Outgoing, len(step))
 		for i, at := range step {
 			some[i] = messages[at]
 		}
-		before, failed = append(before, some...), append(failed, b.sendBehind(ctx, before, failed, some, round)...)
+		before, failed, by = append(before, some...), append(failed, b.sendBehind(ctx, by, before, failed, some, round)...), b.apart
 		for i, at := range step {
 			results[at] = failed[len(failed)-len(step)+i]
 		}
@@ -115,38 +107,43 @@ func (b *bucket) sendApart(ctx context.Context, messages []store.Outgoing, round
 	return results
 }
 
+// halts reports whether nothing more of a page is sent after a result.
+func halts(err error) bool {
+	return errors.Is(err, outbox.ErrOutage) || errors.Is(err, outbox.ErrFenced)
+}
+
 // send publishes the messages in one transaction, which aborts if any is refused. It then fails those
 // that are certainly at fault, or else bisects the messages to isolate the culprit.
-func (b *bucket) send(ctx context.Context, messages []store.Outgoing, round int64) []error {
+func (b *bucket) send(ctx context.Context, by *transactor, messages []store.Outgoing, round int64) []error {
 	if len(messages) == 0 {
 		return nil
 	}
 	known := b.numbers.with(messages, true, round)
-	refused, err := b.commit(ctx, messages, known)
-	if err != nil {
+	refused, err := b.commit(ctx, by, messages, known)
+	switch {
+	case err != nil:
 		return all(messages, err)
-	}
-	if refused == nil {
+	case refused == nil:
 		b.numbers = known
 		return all(messages, nil)
-	}
-	if len(messages) == 1 {
-		return refused
-	}
-	if slices.ContainsFunc(refused, atFault) {
+	case slices.ContainsFunc(refused, atFault):
 		for i, err := range refused {
 			if !atFault(err) {
 				refused[i] = outbox.ErrNotTried
 			}
 		}
 		return refused
+	case by != b.apart: // the culprit may be another bucket's
+		return b.send(ctx, b.apart, messages, round)
+	case len(messages) == 1:
+		return refused
 	}
 	half := len(messages) / 2
-	first := b.send(ctx, messages[:half], round)
-	if b.dirty {
+	first := b.send(ctx, by, messages[:half], round)
+	if slices.ContainsFunc(first, halts) {
 		return append(first, all(messages[half:], outbox.ErrNotTried)...)
 	}
-	return append(first, b.sendBehind(ctx, messages[:half], first, messages[half:], round)...)
+	return append(first, b.sendBehind(ctx, by, messages[:half], first, messages[half:], round)...)
 }
 
 // atFault reports whether an answer is about the message or its topic for sure, and not about others
@@ -154,7 +151,7 @@ func (b *bucket) send(ctx context.Context, messages []store.Outgoing, round int6
 func atFault(err error) bool { return err != nil && !ofBatch(err) }
 
 // sendBehind sends the second half, except for keys that had a failure in the first.
-func (b *bucket) sendBehind(ctx context.Context, before []store.Outgoing, failed []error, messages []store.Outgoing, round int64) []error {
+func (b *bucket) sendBehind(ctx context.Context, by *transactor, before []store.Outgoing, failed []error, messages []store.Outgoing, round int64) []error {
 	held := make(map[string]bool)
 	for i, one := range before {
 		if failed[i] != nil && one.Key != "" {
@@ -171,174 +168,124 @@ func (b *bucket) sendBehind(ctx context.Context, before []store.Outgoing, failed
 		}
 		free, places = append(free, one), append(places, i)
 	}
-	for i, err := range b.send(ctx, free, round) {
+	for i, err := range b.send(ctx, by, free, round) {
 		results[places[i]] = err
 	}
 	return results
 }
 
-// commit publishes messages and their numbers in one transaction. It returns nil, nil on success,
-// refused if messages were refused, or an error if the broker or this owner is at fault. After a
-// failure nothing is published, unless dirty is set: then the outcome is unknown.
-func (b *bucket) commit(ctx context.Context, messages []store.Outgoing, known numbers) (refused []error, _ error) {
-	b.transaction++
-	records := append(b.config.records(messages), kgo.Record{Topic: b.config.Numbers, Key: []byte(b.key), Value: known.encode(b.epoch, b.transaction)})
-	b.unsure, b.unsureAt = messages, b.transaction
-	answers, err := b.run(ctx, records)
-	if err != nil {
-		return nil, err
-	}
-	b.unsure = nil
-	if errors.Join(answers...) == nil {
-		return nil, nil
-	}
-	if answer := answers[len(messages)]; answer != nil {
-		return nil, b.noNumbers(answer)
-	}
-	refused = make([]error, len(messages))
-	for i, answer := range answers[:len(messages)] {
-		if late(answer) { // and the numbers are stored
-			refused[i] = errStuck
+// commit publishes messages and their numbers in one transaction, or else the marker. It returns nil, nil on success, refused if messages
+// were refused, or an error if the broker or this owner is at fault. After a failure nothing is published, unless unsure is set.
+func (b *bucket) commit(ctx context.Context, by *transactor, messages []store.Outgoing, known numbers) (refused []error, err error) {
+	for mishaps := 0; ; {
+		own := b.partOf(messages, known)
+		if by.rounds.join(ctx, own, by.run); own.unsure {
+			b.unsure = &unsure{messages, own.numbers().Offset}
+			if own.committed, err = b.settle(ctx); err != nil {
+				return nil, err
+			}
+		}
+		switch {
+		case own.committed:
+			b.clear(by, own)
+			return nil, nil
+		case b.lost:
+			return nil, errOvertaken
+		case ctx.Err() != nil:
+			return nil, fmt.Errorf("%w: no answer: %w", outbox.ErrOutage, context.Cause(ctx))
+		case errors.Is(own.err, outbox.ErrOutage):
+			return nil, own.err
+		case errors.Is(own.err, errStuck) && b.resumed:
+			return all(messages, errStuck), nil
+		case own.err == nil && errors.Join(own.answers...) == nil: // another bucket was the cause
 			continue
 		}
-		if refused[i] = classify(answer, records[i].Topic); ofBatch(answer) || oneOf(answer, ofRights) || remade(answer) {
-			b.terms.forget(records[i].Topic)
+		refused, fault := b.blame(by, own)
+		if fault == nil {
+			return refused, nil
 		}
-		if errors.Is(refused[i], outbox.ErrOutage) {
-			return nil, b.over(answer)
+		if mishaps++; mishaps == 1 && !late(fault) { // the second try has a new client
+			continue
+		}
+		if own.err != nil || own.answers[len(messages)] == nil {
+			return nil, b.over(fault)
+		}
+		b.sink.suspects.add(b.key)
+		return nil, b.noNumbers(fault)
+	}
+}
+
+func (b *bucket) partOf(messages []store.Outgoing, known numbers) *part {
+	key := b.key
+	if b.transaction++; !b.resumed {
+		key += ownerSuffix
+	}
+	return &part{of: b, records: append(b.sink.config.records(messages), kgo.Record{
+		Topic: b.sink.config.Numbers, Key: []byte(key), Value: known.encode(b.epoch, b.transaction),
+		Headers: []kgo.RecordHeader{{Key: headerOwner, Value: []byte(b.name)}}, Context: pinned{context.Background(), b.number},
+	})}
+}
+
+// clear lets the suspects of a part that has committed back into the rounds.
+func (b *bucket) clear(by *transactor, own *part) {
+	if by == b.apart {
+		b.sink.suspects.worked(b.key)
+		for i := range own.records {
+			b.sink.suspects.worked(own.records[i].Topic)
+		}
+	}
+}
+
+// blame returns what is wrong with each message of a part, or else the fault of its producer or its numbers.
+func (b *bucket) blame(by *transactor, own *part) (refused []error, fault error) {
+	last := len(own.records) - 1
+	if own.err != nil {
+		return nil, own.err
+	} else if own.answers[last] != nil {
+		return nil, own.answers[last]
+	}
+	refused = make([]error, last)
+	topics := make(map[string]bool) // true for those that may spoil a round
+	for i, answer := range own.answers[:last] {
+		topic := own.records[i].Topic
+		if refused[i] = classify(answer, topic); late(answer) { // and the numbers are stored
+			refused[i] = errStuck
+		} else if errors.Is(refused[i], outbox.ErrOutage) {
+			return nil, answer
+		}
+		if answer != nil {
+			topics[topic] = topics[topic] || by != b.apart || errors.Is(refused[i], outbox.ErrTopicOutage)
+		}
+	}
+	for topic, spoils := range topics {
+		if b.sink.terms.forget(topic); spoils {
+			b.sink.suspects.add(topic)
 		}
 	}
 	return refused, nil
 }
 
-// run is one transaction of records. It commits when all of them are stored, and aborts
-// otherwise; answers then says what became of each. An error says that the transaction as a
-// whole failed.
-func (b *bucket) run(ctx context.Context, records []kgo.Record) ([]error, error) {
-	sending, cancel := context.WithTimeout(ctx, b.config.PublishTimeout)
-	defer cancel()
-	// Otherwise BeginTransaction could wait forever for a producer ID: Kafka issues none until the
-	// previous transaction ends, which it can't while one of its topics lacks replicas.
-	if _, _, err := b.client.ProducerID(sending); err != nil {
-		if ctx.Err() != nil {
-			return nil, gone(ctx)
-		}
-		err = forbidden(err, "transactional ids that begin with "+b.config.IDPrefix, kadm.OpWrite)
-		return nil, b.over(fmt.Errorf("wait for the last transaction: %w", err))
-	}
-	if err := b.client.BeginTransaction(); err != nil {
-		return nil, b.over(err)
-	}
-	b.dirty = true
-	answers := make([]error, len(records)) // the client may write to it when this has returned
-	answered, flushed := b.flush(sending, records, answers)
-	if !flushed || errors.Join(answers...) != nil {
-		if err := b.abort(); err != nil {
-			return nil, err
-		}
-		answered.Wait()
-		if ctx.Err() != nil || errors.Join(answers...) == nil { // nil: the answers came after the timeout
-			return nil, gone(sending)
-		}
-		b.forget(records, answers)
-		return answers, nil
-	}
-	if err := b.sendCommit(ctx); err != nil {
-		return nil, b.over(err)
-	}
-	b.dirty = false
-	return answers, nil
-}
-
-// flush sends the records in portions of at most batchBytes, so that a larger record has a batch of its own. The last one has the
-// numbers, and goes with the first portion. After a portion with a failure, the rest is not sent, and has no error.
-func (b *bucket) flush(ctx context.Context, records []kgo.Record, answers []error) (answered *sync.WaitGroup, flushed bool) {
-	answered = new(sync.WaitGroup)
-	send := func(from, to int) {
-		produce(ctx, b.client, answered, records[from:to], func(i int, err error) { answers[from+i] = err })
-	}
-	last := len(records) - 1
-	send(last, last+1)
-	for from := 0; ; {
-		to := from + portion(records[from:last])
-		if send(from, to); b.client.Flush(ctx) != nil {
-			return answered, false
-		}
-		if answered.Wait(); to == last || errors.Join(answers...) != nil {
-			return answered, true
-		}
-		from = to
-	}
-}
-
-// sendCommit outlives ctx: a cancelled call would leave it open what became of the transaction.
-func (b *bucket) sendCommit(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.config.PublishTimeout)
-	defer cancel()
-	err := b.client.EndTransaction(ctx, kgo.TryCommit)
-	b.committing = err != nil && !oneOf(err, notCommitted)
-	return err
-}
-
-// gone returns the outage error for a request whose context has ended.
-func gone(ctx context.Context) error {
-	return fmt.Errorf("%w: no answer: %w", outbox.ErrOutage, context.Cause(ctx))
-}
-
-// abort ends the open transaction, if there is one, without publishing.
-func (b *bucket) abort() error {
-	ctx, cancel := context.WithTimeout(context.Background(), b.config.PublishTimeout)
-	defer cancel()
-	// If Kafka is down, aborting would be slow, and the client would treat a temporarily rejected password as final.
-	if err := ping(ctx, b.client); err != nil {
-		return err
-	}
-	if err := b.client.AbortBufferedRecords(ctx); err != nil {
-		return b.over(fmt.Errorf("abort: %w", err))
-	}
-	if err := b.client.EndTransaction(ctx, kgo.TryAbort); err != nil {
-		return b.over(err)
-	}
-	b.dirty = false
-	return nil
-}
-
-// forget purges recreated topics from the client, which would keep using their old IDs. No transaction is open.
-func (b *bucket) forget(records []kgo.Record, answers []error) {
-	var topics []string
-	for i, answer := range answers {
-		if remade(answer) && !slices.Contains(topics, records[i].Topic) {
-			topics = append(topics, records[i].Topic)
-		}
-	}
-	b.client.PurgeTopicsFromProducing(topics...)
-}
-
 // noNumbers classifies a failure to store or read numbers.
 func (b *bucket) noNumbers(err error) error {
 	if oneOf(err, ofMessage) { // too large: in an outage one message is sent at a time
-		return fmt.Errorf("%w: topic %s: %w", outbox.ErrOutage, b.config.Numbers, err)
+		return fmt.Errorf("%w: topic %s: %w", outbox.ErrOutage, b.sink.config.Numbers, err)
 	}
-	return b.over(fmt.Errorf("topic %s: %w", b.config.Numbers, forbidden(err, "it", kadm.OpRead, kadm.OpWrite)))
+	return b.over(fmt.Errorf("topic %s: %w", b.sink.config.Numbers, forbidden(err, "it", kadm.OpRead, kadm.OpWrite)))
 }
 
-// over classifies a producer failure that no message caused. If Kafka is unavailable, the producer
-// continues later. Otherwise only this bucket is affected. Reporting that as an outage would make the
-// relay blame the messages, since those of other buckets succeed.
+// over classifies a failure that no message caused. If Kafka is unavailable, the bucket goes on later. Otherwise only this bucket
+// may be affected. Reporting that as an outage would make the relay blame the messages, since those of other buckets succeed.
 func (b *bucket) over(err error) error {
-	switch {
-	case oneOf(err, ofOwner):
-		return fmt.Errorf("%w: %w", outbox.ErrFenced, err)
-	case !b.resumed && (b.fence == nil || !b.fence.stands): // in Resume
+	if !b.resumed {
 		return fmt.Errorf("%w: %w", outbox.ErrOutage, err)
 	}
-	if away := ping(context.Background(), b.client); away != nil {
+	if away := ping(context.Background(), b.sink.shared); away != nil {
 		return away
 	}
 	return ended{err}
 }
 
-// ended means that a bucket needs a new producer. Its owner must take it over again, and waits until it can.
+// ended means that a bucket can't go on although Kafka answers. Its owner must take it over again, and waits until it can.
 type ended struct{ error }
 
 func (e ended) Error() string        { return "producer can't go on: " + e.error.Error() }

@@ -39,10 +39,10 @@ type Config struct {
 	// Topic maps a message's topic to a Kafka topic. Defaults to the topic itself.
 	Topic func(topic string) string
 	// PublishTimeout is how long to wait for messages sent together before Kafka or their topic is
-	// considered unavailable. A page is sent together, except for messages that must wait for an
+	// considered unavailable. The pages of a round are sent together, except for messages that must wait for an
 	// earlier one of their key. Defaults to 10 s.
 	PublishTimeout time.Duration
-	// InFlight limits how many ordering keys a [Sink] sends at once. Defaults to all keys of a page, which is fastest.
+	// InFlight limits how many ordering keys a [Sink] sends at once. Defaults to all keys of a round, which is fastest.
 	InFlight int
 	// Numbers names the compacted topic in which a [Transactional] sink records the numbers of published
 	// messages. It is created if missing, and several outboxes may share it. Defaults to "oncebox_numbers".
@@ -111,23 +111,26 @@ func (c Config) producing(more ...kgo.Opt) []kgo.Opt {
 	), more...)
 }
 
-// unbounded leaves it to the broker whether a batch is too large, since the client judges by the size before compression. The
-// caller must bound its batches. A limit in Options still holds.
-func (c Config) unbounded() Config {
+// withBatches sets the most bytes of a topic's batch, before compression. A limit in Options still holds.
+func (c Config) withBatches(largest func(topic string) int32) Config {
 	c.Options = append([]kgo.Opt{kgo.ProducerBatchMaxBytesFn(func(topic string) int32 {
 		if topic == "" { // the client checks this one against BrokerMaxWriteBytes, and caps the others
 			return batchBytes
 		}
-		return 1 << 30
+		return largest(topic)
 	})}, c.Options...)
 	return c
 }
 
+// unbounded leaves it to the broker whether a batch is too large. The caller must bound its batches.
+func unbounded(string) int32 { return 1 << 30 }
+
+// transactionTimeout leaves a round a little time for its commit. The open transaction of a killed process holds up readers, an owner of an
+// earlier release, and takeovers in outboxes that share the numbers topic.
+func (c Config) transactionTimeout() time.Duration { return c.PublishTimeout + 2*time.Second }
+
 const (
-	// transactionPages is the transaction timeout in multiples of PublishTimeout: one for a page, one for its commit. A
-	// killed process's open transaction blocks readers, and takeovers in outboxes that share the numbers topic.
-	transactionPages = 2
-	metadataMinAge   = 250 * time.Millisecond
+	metadataMinAge = 250 * time.Millisecond
 	// batchBytes fits a message of store.DefaultMaxMessageBytes plus Kafka's overhead, unlike the
 	// client's default of 1,000,012. Brokers accept 1,048,588 by default (message.max.bytes).
 	batchBytes = 1 << 20

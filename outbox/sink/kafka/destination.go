@@ -29,6 +29,7 @@ func (c Config) destination() forRelay {
 			return destination.Broker{Kind: destination.Kafka, Hosts: destination.Hosts(strings.Join(c.Brokers, ",")), Cluster: id, OwnRoute: own}
 		},
 		Answers: func(ctx context.Context) bool { return c.clusterID(ctx) != "" },
+		Gathers: true,
 		Refuse:  func(message store.Message) error { return checkTopic(topicOf(message.Topic)) },
 		Route:   func(message store.Outgoing) string { return "topic " + topicOf(message.Topic) },
 	})

@@ -12,7 +12,8 @@
 //
 // Kafka rejects whole batches, so one oversized message fails all others in its batch. [Sink] resends each of them in
 // its own batch, and uses only that result. [Transactional] first sends what the topics' settings are sure to take, and
-// bisects the rest to isolate the message. This makes a topic slow if its max.message.bytes is below the client's batch size of 1 MB: set kgo.ProducerBatchMaxBytes in Options.
+// bisects the rest to isolate the message. This makes a topic slow if its max.message.bytes is below the client's batch size of 1 MB, unless
+// [Transactional] may read that setting: set kgo.ProducerBatchMaxBytes in Options.
 //
 // # Failures
 //
@@ -21,24 +22,41 @@
 // may not be written to, or has too few in-sync replicas. Anything else, such as a rejected password, is a broker
 // outage. Neither kind of outage counts as an attempt. If a permission is missing, the error names it.
 //
+// # Rounds
+//
+// A relay hands out the pages of its buckets in rounds. Both sinks send a round through one producer, and [Transactional] in one transaction.
+// A message that its topic may refuse is sent apart, through a producer of its bucket. So are the messages of a topic that has spoiled a
+// round, for a minute and until one succeeds. A transaction costs the broker as much as hundreds of messages, so pages hold up to
+// 10,000 messages unless outbox.RelayConfig sets another size.
+//
 // # Exactly once
 //
-// Each bucket has its own producer, with a transactional ID derived from the outbox and the bucket. A
-// transaction contains a page's messages, and a record of their numbers in a compacted topic:
+// For each of its pages, a transaction has the messages, and a record of their numbers in the bucket's partition of a compacted topic:
 //
-//	page ──► begin ─ messages ─ numbers of the round ─ commit ──► cursor saved in the database
+//	pages ──► begin ─ messages and numbers ─ check ─ commit ──► cursors saved in the database
 //	                                                       ╲
 //	                                            killed here: the new owner reads the numbers,
 //	                                            and does not send those messages again
 //
-// A relay that takes over a bucket first fences the former owner: the broker aborts its open
-// transaction and refuses its later writes. Before its first page, the new owner connects the bucket's producer, and reads the
-// numbers of the last committed transaction. A process that resumes after losing its bucket therefore can't publish.
+// That partition is also the fence against a former owner that still runs. An owner follows three rules:
 //
-// If the answer to a commit is lost, the outcome is read from the same topic.
+//  1. At the takeover it commits a marker to the partition. It then reads the committed records before the marker. That read waits for each
+//     transaction that is open there, and the owner aborts one of its own bucket by the transactional ID in the record's header.
+//  2. Before each commit, once its record of numbers is stored, it checks all between its last record and this one, committed or not. If
+//     another owner has written a marker or numbers of the bucket there, it aborts and gives the bucket up. The other pages are sent again.
+//  3. After its marker, it raises the epoch of the transactional ID that earlier releases use for the bucket.
 //
-// A transaction costs the broker as much as hundreds of messages, so pages hold up to 10,000 messages
-// unless outbox.RelayConfig sets another size.
+// Take a former owner's record of numbers, and a later owner's marker. The partition puts them in an order. If the record is first, the
+// later owner waits for its transaction (1), and skips its messages if that commits. If the marker is first, the former owner sees it (2), and
+// never commits. A delay between the check and the commit does not matter, because the record's place is fixed by then. Usually the check needs
+// no request: if one offset lies between two records of one producer, that is the end of the first one's transaction.
+//
+// An owner of an earlier release writes a marker and reads as in (1), so it fences this one. It does not check, but has a producer for its
+// bucket alone, which (3) fences. What it commits between the marker and (3) lies behind the marker, so (2) finds it, and the bucket is taken over again.
+// If it connects its producer after (3), its marker is behind this owner's, which is why the marker comes first. Such an owner may write
+// its marker only for its first page. It then gives up if anybody has published since its takeover.
+//
+// If the answer to a commit is lost, the producer is replaced, which ends the transaction. The outcome is whether its record of numbers has committed.
 //
 // # Not promised
 //
@@ -46,8 +64,9 @@
 //   - After a crash, [Sink] publishes the unsaved page again, with the same IDs.
 //   - Order is not preserved across a change in a topic's partition count.
 //   - Order is not preserved if a custom Partitioner spreads a key over partitions.
-//   - With [Transactional], a topic with too few in-sync replicas can block other topics: Kafka can't
-//     end a transaction that includes it, so the whole bucket waits.
+//   - A topic that fails without warning holds up one round, for up to PublishTimeout.
+//   - Kafka can't end a transaction that includes a topic with too few in-sync replicas. Until it can, [Transactional] sends
+//     nothing else apart for that bucket, such as a very large message.
 //   - If the numbers topic or one of its records is deleted while a bucket has a published but unsaved
 //     page, that page is published again.
 package kafka

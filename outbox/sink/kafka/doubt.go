@@ -15,12 +15,12 @@ import (
 )
 
 // A refusal aborts its transaction. The other records are then sent again, and a reader that shows aborted records gets them twice.
-// So records that their topic's settings may refuse have a transaction of their own. The broker still decides about them.
+// So records that their topic may refuse have a transaction of their own, outside the round. The broker still decides about them.
 
 // terms is what a topic takes. The zero value doubts nothing.
 type terms struct {
 	asked time.Time
-	// closed means that it is missing, or may not be written to. needsKey means that it is compacted.
+	// closed means that it is missing, lacks a leader or replicas, or may not be written to. needsKey means that it is compacted.
 	closed, needsKey bool
 	// largest is its max.message.bytes, or 0.
 	largest int
@@ -65,7 +65,7 @@ func (all *topicTerms) ask(ctx context.Context, topic string) (found terms) {
 	if found.closed = oneOf(err, ofRights) || err == nil && (about.Err != nil || lacking(about, kadm.OpWrite) != nil); found.closed {
 		return found
 	}
-	if err != nil || lacking(about, kadm.OpDescribeConfigs) != nil {
+	if found.closed = lacksReplicas(about, 1); found.closed || err != nil || lacking(about, kadm.OpDescribeConfigs) != nil {
 		return found
 	}
 	described, _ := all.admin.DescribeTopicConfigs(ctx, topic)
@@ -74,6 +74,9 @@ func (all *topicTerms) ask(ctx context.Context, topic string) (found terms) {
 		switch setting.Key {
 		case "max.message.bytes":
 			found.largest, _ = strconv.Atoi(setting.MaybeValue())
+		case "min.insync.replicas":
+			least, _ := strconv.Atoi(setting.MaybeValue())
+			found.closed = lacksReplicas(about, least)
 		case "cleanup.policy":
 			found.needsKey = strings.Contains(setting.MaybeValue(), "compact")
 		}
@@ -81,28 +84,37 @@ func (all *topicTerms) ask(ctx context.Context, topic string) (found terms) {
 	return found
 }
 
+// lacksReplicas reports whether a partition has no leader, or fewer replicas in sync than it needs. Since Kafka 3.7 it needs no more than it has.
+func lacksReplicas(topic kadm.TopicDetail, least int) bool {
+	return slices.ContainsFunc(topic.Partitions.Sorted(), func(one kadm.PartitionDetail) bool {
+		return one.Leader < 0 || len(one.ISR) < min(least, len(one.Replicas))
+	})
+}
+
+// largestBatch is what a topic is known to take in one batch, or else what it takes by default.
+func (all *topicTerms) largestBatch(topic string) int32 {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	return int32(min(cmp.Or(all.known[topic].largest, batchBytes), int(unbounded(topic)))) //nolint:gosec // it is capped
+}
+
 // doubted returns for each message whether its topic may refuse it, or nil if that holds for none. Sizes are those before compression.
-func (all *topicTerms) doubted(ctx context.Context, messages []store.Outgoing, topicOf func(string) string) []bool {
-	doubts, takes, sums := make([]bool, len(messages)), make(map[string]terms), make(map[string]int)
+func (all *topicTerms) doubted(ctx context.Context, messages []store.Outgoing, topicOf func(string) string, suspected *suspects) []bool {
+	doubts, takes := make([]bool, len(messages)), make(map[string]terms)
 	for i := range messages {
 		one := &messages[i]
 		name := topicOf(one.Topic)
 		topic, known := takes[name]
 		if !known {
 			topic = all.of(ctx, name)
+			topic.closed = topic.closed || suspected.has(name)
 			takes[name] = topic
 		}
 		size := perRecord + len(one.Key) + len(one.Payload) + perHeader + len(headerUUID) + len(one.ID)
 		for header, value := range one.Headers {
 			size += perHeader + len(header) + len(value)
 		}
-		isSmall := topic.largest > 0 && topic.largest < batchBytes // then a batch of several may exceed it
-		if isSmall {
-			size += sums[name]
-		}
-		if doubts[i] = topic.closed || topic.needsKey && one.Key == "" || perBatch+size > cmp.Or(topic.largest, batchBytes); isSmall && !doubts[i] {
-			sums[name] = size
-		}
+		doubts[i] = topic.closed || topic.needsKey && one.Key == "" || perBatch+size > cmp.Or(topic.largest, batchBytes)
 	}
 	if !slices.Contains(doubts, true) {
 		return nil

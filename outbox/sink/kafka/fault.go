@@ -29,11 +29,8 @@ var (
 		kerr.NotEnoughReplicas, kerr.NotEnoughReplicasAfterAppend, kerr.LeaderNotAvailable, kerr.NotLeaderForPartition,
 		kerr.KafkaStorageError, kerr.UnknownServerError,
 	}
-	// ofOwner are failures that end a transactional producer: another one has its transactional id,
-	// or the broker does not know it any more.
-	ofOwner = []error{kerr.ProducerFenced, kerr.InvalidProducerEpoch, kerr.InvalidProducerIDMapping}
-	// notCommitted are failures of a commit after which the transaction has to be aborted.
-	notCommitted = []error{kerr.OperationNotAttempted, kerr.TransactionAbortable}
+	// ofStranger are failures of a topic to which nothing was sent.
+	ofStranger = []error{kerr.UnknownTopicOrPartition, kerr.TopicAuthorizationFailed, kerr.InvalidTopicException}
 	// unanswered are the client's errors for a record that timed out, whatever it was waiting for.
 	unanswered = []error{context.DeadlineExceeded, kgo.ErrRecordTimeout, kgo.ErrRecordRetries, kgo.ErrAborting}
 )

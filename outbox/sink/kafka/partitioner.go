@@ -7,18 +7,21 @@ import "github.com/twmb/franz-go/pkg/kgo"
 type partitioner struct {
 	kgo.Partitioner
 	numbers string
-	bucket  int
 }
 
 func (p partitioner) ForTopic(topic string) kgo.TopicPartitioner {
 	if topic != p.numbers {
 		return p.Partitioner.ForTopic(topic)
 	}
-	return fixed(p.bucket)
+	return byBucket{}
 }
 
-type fixed int
+// byBucket finds the bucket in a record's [pinned] context. A message that a program sends to that topic has none.
+type byBucket struct{}
 
-func (fixed) RequiresConsistency(*kgo.Record) bool { return true }
+func (byBucket) RequiresConsistency(*kgo.Record) bool { return true }
 
-func (f fixed) Partition(_ *kgo.Record, partitions int) int { return int(f) % partitions }
+func (byBucket) Partition(record *kgo.Record, partitions int) int {
+	to, _ := record.Context.(pinned)
+	return to.partition % partitions
+}

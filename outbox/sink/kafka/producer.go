@@ -13,7 +13,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// producer publishes the pages of one bucket, at least once.
+// producer publishes at least once.
 //
 // Invariant: messages sent together are all buffered before the manual flush. When Kafka refuses a batch, the client
 // fails everything buffered for the partition, and Kafka refuses batches in flight because of the sequence gap
@@ -23,7 +23,7 @@ type producer struct {
 	client  *kgo.Client
 	largest func(topic string) int32 // bytes of a batch
 
-	mu    sync.Mutex      // held while a page is published
+	mu    sync.Mutex      // held while messages are published
 	taken map[string]bool // topics of which the client knows the partitions
 }
 
@@ -56,11 +56,16 @@ func (p *producer) publish(ctx context.Context, messages []store.Outgoing) []err
 			}
 		}
 	}
+	return results
+}
+
+// explain replaces the results of publish that don't tell what is at fault. No round waits for that.
+func (p *producer) explain(ctx context.Context, messages []store.Outgoing, results []error) {
 	if slices.ContainsFunc(results, ofBatch) {
 		p.askAgain(ctx, messages, results)
 	}
 	if !slices.ContainsFunc(results, late) {
-		return results
+		return
 	}
 	why := ping(ctx, p.client)
 	if why == nil {
@@ -71,7 +76,6 @@ func (p *producer) publish(ctx context.Context, messages []store.Outgoing) []err
 			results[i] = why
 		}
 	}
-	return results
 }
 
 // together splits the remaining messages into those to send now and later. A key's messages go together,
@@ -145,7 +149,7 @@ func produce(ctx context.Context, client *kgo.Client, answered *sync.WaitGroup, 
 // askAgain resends, each in its own batch, the messages that may have been refused because of another or by their size before
 // compression, and replaces their results. If one fails again, later messages of its key stay untried for the relay to handle.
 func (p *producer) askAgain(ctx context.Context, messages []store.Outgoing, results []error) {
-	client, err := kgo.NewClient(p.config.unbounded().producing(kgo.ProducerLinger(0), kgo.AllowIdempotentProduceCancellation())...)
+	client, err := kgo.NewClient(p.config.withBatches(unbounded).producing(kgo.ProducerLinger(0), kgo.AllowIdempotentProduceCancellation())...)
 	if err != nil {
 		return // the same options worked before
 	}

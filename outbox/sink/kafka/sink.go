@@ -2,21 +2,36 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
 
 	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/store"
 )
 
-// Sink publishes at least once. It is safe for concurrent use; each bucket has connections of its own.
+// Sink publishes at least once. It is safe for concurrent use. Pages that it gets at the same time are sent together.
 type Sink struct {
 	forRelay
-	config Config
+	config   Config
+	rounds   *rounds[*sending]
+	suspects suspects
 
-	mu      sync.Mutex // guards the rest
-	buckets map[place]*producer
-	closed  bool
+	mu sync.Mutex // guards the rest
+	// producers has that of the rounds, and one for each bucket that has had a suspect's message.
+	producers map[place]*producer
+	closed    bool
+}
+
+// ofRounds is no bucket's place.
+var ofRounds = place{bucket: -1}
+
+// sending is a page's share of a round. by is nil until it is sent.
+type sending struct {
+	messages []store.Outgoing
+	results  []error
+	by       *producer
 }
 
 var _ outbox.Pager = (*Sink)(nil)
@@ -33,7 +48,7 @@ func New(config Config) (*Sink, error) {
 		return nil, fmt.Errorf("new Kafka sink: %w", err)
 	}
 	tried.client.Close()
-	return &Sink{forRelay: to, config: config, buckets: make(map[place]*producer)}, nil
+	return &Sink{forRelay: to, config: config, rounds: newRounds[*sending](), producers: make(map[place]*producer)}, nil
 }
 
 // PageMessages returns 1000, more than the default, since each page costs a request per broker and a
@@ -42,23 +57,56 @@ func (s *Sink) PageMessages() int { return 1000 }
 
 // Publish sends a page; see [outbox.Sink].
 func (s *Sink) Publish(ctx context.Context, page outbox.Page) []error {
-	at := place{page.Origin, page.Bucket}
-	used, err := s.producer(at)
-	if err != nil {
-		return all(page.Messages, fmt.Errorf("%w: %w", outbox.ErrOutage, err))
+	own, at := &sending{messages: page.Messages}, ofRounds
+	if slices.ContainsFunc(page.Messages, func(one store.Outgoing) bool { return s.suspects.has(one.Topic) }) {
+		at = place{page.Origin, page.Bucket}
+		s.send(ctx, at, []*sending{own})
+	} else {
+		s.rounds.join(ctx, own, func(ctx context.Context, pages []*sending) { s.send(ctx, ofRounds, pages) })
 	}
-	results := used.publish(ctx, page.Messages)
-	if slices.ContainsFunc(results, outworn) {
-		s.replace(at, used)
+	if own.results == nil {
+		return all(page.Messages, fmt.Errorf("%w: no answer: %w", outbox.ErrOutage, context.Cause(ctx)))
+	} else if own.by == nil {
+		return own.results
 	}
-	return results
+	wasShared := slices.Clone(own.results)
+	own.by.explain(ctx, page.Messages, own.results)
+	for i, err := range own.results {
+		if topic := page.Messages[i].Topic; errors.Is(err, outbox.ErrTopicOutage) || at == ofRounds && ofBatch(wasShared[i]) {
+			s.suspects.add(topic)
+		} else if err == nil && at != ofRounds {
+			s.suspects.worked(topic)
+		}
+	}
+	if slices.ContainsFunc(own.results, outworn) {
+		s.replace(at, own.by)
+	}
+	return own.results
 }
 
-// producer is the bucket's, opened if there is none.
+// send publishes pages as if they were one. No two of an outbox have a key in common.
+func (s *Sink) send(ctx context.Context, at place, pages []*sending) {
+	var messages []store.Outgoing
+	for _, one := range pages {
+		messages = append(messages, one.messages...)
+	}
+	var results []error
+	by, err := s.producer(at)
+	if err != nil {
+		results = all(messages, fmt.Errorf("%w: %w", outbox.ErrOutage, err))
+	} else {
+		results = by.publish(ctx, messages)
+	}
+	for _, one := range pages {
+		one.by, one.results, results = by, slices.Clip(results[:len(one.messages)]), results[len(one.messages):]
+	}
+}
+
+// producer is the place's, opened if there is none.
 func (s *Sink) producer(at place) (*producer, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.buckets[at] == nil {
+	if s.producers[at] == nil {
 		opened, err := openProducer(s.config)
 		if err != nil {
 			return nil, err
@@ -66,16 +114,16 @@ func (s *Sink) producer(at place) (*producer, error) {
 		if s.closed {
 			opened.client.Close() // so that each message fails with the client's error
 		}
-		s.buckets[at] = opened
+		s.producers[at] = opened
 	}
-	return s.buckets[at], nil
+	return s.producers[at], nil
 }
 
-// replace lets the bucket's next page have another producer.
+// replace lets the place's next page have another producer.
 func (s *Sink) replace(at place, worn *producer) {
 	s.mu.Lock()
-	if s.buckets[at] == worn {
-		delete(s.buckets, at)
+	if s.producers[at] == worn {
+		delete(s.producers, at)
 	}
 	s.mu.Unlock()
 	worn.mu.Lock() // while another page is sent with it
@@ -88,7 +136,7 @@ func (s *Sink) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
-	for _, one := range s.buckets {
+	for _, one := range s.producers {
 		one.client.Close()
 	}
 }

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"sync"
 
@@ -12,16 +13,18 @@ import (
 )
 
 // Transactional is a sink that publishes exactly once, as seen by read_committed consumers. It is safe
-// for concurrent use. Each bucket opens connections of its own for its first message.
+// for concurrent use. Pages that it gets at the same time share one transaction.
 type Transactional struct {
 	forRelay
-	config Config
-	shared *kgo.Client
-	terms  *topicTerms
+	config   Config
+	shared   *kgo.Client // for all but producing
+	terms    *topicTerms
+	together *transactor
+	suspects suspects
 
-	mu      sync.Mutex
+	mu      sync.Mutex // guards the rest
 	buckets map[place]*bucket
-	used    map[place]bool // they have had a page
+	apart   map[place]*transactor
 }
 
 // place is a bucket of an outbox.
@@ -57,31 +60,25 @@ func NewTransactional(ctx context.Context, config Config) (*Transactional, error
 		}
 		return nil, err
 	}
-	terms := &topicTerms{admin: kadm.NewClient(shared), known: make(map[string]terms)}
-	return &Transactional{forRelay: to, config: config, shared: shared, terms: terms, buckets: make(map[place]*bucket), used: make(map[place]bool)}, nil
+	t := &Transactional{forRelay: to, config: config, shared: shared, buckets: make(map[place]*bucket), apart: make(map[place]*transactor)}
+	t.terms, t.together = &topicTerms{admin: kadm.NewClient(shared), known: make(map[string]terms)}, t.newTransactor(false)
+	return t, nil
 }
 
-// Resume fences the bucket's former owner; see [outbox.Resumer]. What that one has published last is read before the first page.
+// Resume fences the bucket's former owner, and reads what that has published last; see [outbox.Resumer].
 func (t *Transactional) Resume(ctx context.Context, from outbox.Takeover) error {
 	at := place{from.Origin, from.Bucket}
 	t.mu.Lock()
-	former, used := t.buckets[at], t.used[at]
 	delete(t.buckets, at)
+	if t.apart[at] == nil {
+		t.apart[at] = t.newTransactor(true)
+	}
+	taken := &bucket{
+		sink: t, apart: t.apart[at], epoch: from.Epoch, number: from.Bucket, key: fmt.Sprintf("%s/%d", from.Origin, from.Bucket),
+		name: rand.Text(), numbers: make(numbers),
+	}
 	t.mu.Unlock()
-	if former != nil {
-		former.client.Close()
-	}
-	taken, err := newBucket(t.config, t.shared, t.terms, from)
-	if err != nil {
-		return err
-	}
-	if used { // if its producer keeps failing, the relay waits here, and does not blame its messages
-		err = taken.connect(ctx)
-	} else {
-		err = taken.takeOver(ctx)
-	}
-	if err != nil {
-		taken.client.Close()
+	if err := taken.takeOver(ctx, fmt.Sprintf("%s-%s-%d", t.config.IDPrefix, from.Origin, from.Bucket)); err != nil {
 		return err
 	}
 	t.mu.Lock()
@@ -99,10 +96,8 @@ func (t *Transactional) Mark(int) string { return "" }
 
 // Publish sends a page; see [outbox.Sink].
 func (t *Transactional) Publish(ctx context.Context, page outbox.Page) []error {
-	at := place{page.Origin, page.Bucket}
 	t.mu.Lock()
-	owned := t.buckets[at]
-	t.used[at] = true
+	owned := t.buckets[place{page.Origin, page.Bucket}]
 	t.mu.Unlock()
 	if owned == nil || owned.epoch != page.Epoch {
 		return all(page.Messages, fmt.Errorf("%w: it was not resumed", outbox.ErrFenced))
@@ -110,13 +105,14 @@ func (t *Transactional) Publish(ctx context.Context, page outbox.Page) []error {
 	return owned.publish(ctx, page)
 }
 
-// Close closes the connections. Transactions in flight are aborted.
+// Close closes the connections. A transaction in flight is aborted by the next owner of its buckets, or by its timeout.
 func (t *Transactional) Close() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.shared.Close()
-	for at, one := range t.buckets {
-		one.client.Close()
-		delete(t.buckets, at)
+	t.together.close()
+	for _, one := range t.apart {
+		one.close()
 	}
+	clear(t.buckets)
 }

@@ -1,0 +1,101 @@
+package kafka
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/bell"
+)
+
+// rounds lets the pages that a relay hands out together leave together. One round is sent at a time, by one of its own callers.
+type rounds[T any] struct {
+	turn chan struct{} // held while a round is sent
+	// crowded means that the last round had several callers, or kept one waiting. turn guards it.
+	crowded bool
+
+	mu      sync.Mutex // guards waiting
+	waiting []*caller[T]
+}
+
+type caller[T any] struct {
+	ctx  context.Context //nolint:containedctx // another goroutine works for it
+	item T
+	done chan struct{}
+}
+
+// linger is how long a round waits for further callers, if there were several last time.
+const linger = time.Millisecond
+
+func newRounds[T any]() *rounds[T] { return &rounds[T]{turn: make(chan struct{}, 1)} }
+
+// join returns once send has had the item, or if ctx ends before that. The context of send ends with that of any caller.
+func (r *rounds[T]) join(ctx context.Context, item T, send func(context.Context, []T)) {
+	own := &caller[T]{ctx, item, make(chan struct{})}
+	r.mu.Lock()
+	r.waiting = append(r.waiting, own)
+	r.mu.Unlock()
+	select {
+	case <-own.done:
+	case <-ctx.Done():
+		if !r.leave(own) {
+			<-own.done
+		}
+	case r.turn <- struct{}{}:
+		defer func() { <-r.turn }()
+		if !bell.Closed(own.done) {
+			r.lead(ctx, send)
+		}
+	}
+}
+
+// leave reports whether a caller was still waiting.
+func (r *rounds[T]) leave(own *caller[T]) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	at := slices.Index(r.waiting, own)
+	if at >= 0 {
+		r.waiting = slices.Delete(r.waiting, at, at+1)
+	}
+	return at >= 0
+}
+
+func (r *rounds[T]) lead(ctx context.Context, send func(context.Context, []T)) {
+	if r.crowded {
+		time.Sleep(linger)
+	}
+	r.mu.Lock()
+	callers := r.waiting
+	r.waiting = nil
+	r.mu.Unlock()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	items := make([]T, len(callers))
+	for i, one := range callers {
+		items[i] = one.item
+		defer close(one.done)
+		defer context.AfterFunc(one.ctx, cancel)()
+	}
+	send(ctx, items)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.crowded = len(callers)+len(r.waiting) > 1
+}
+
+// suspects are the topics, or buckets, that have spoiled a round. Each is kept out of the rounds until it has worked, and at least for
+// [termsLast] after its last failure. The zero value is ready, and safe for concurrent use.
+type suspects struct{ failed sync.Map }
+
+func (s *suspects) add(name string) { s.failed.Store(name, time.Now()) }
+
+func (s *suspects) has(name string) bool {
+	_, has := s.failed.Load(name)
+	return has
+}
+
+func (s *suspects) worked(name string) {
+	if at, has := s.failed.Load(name); has && time.Since(at.(time.Time)) > termsLast {
+		s.failed.CompareAndDelete(name, at)
+	}
+}
