@@ -82,7 +82,7 @@ func guardKafka(t *testing.T) *guardedKafka {
 		kafkaTopic: &kafkaTopic{t: t, brokers: []string{server.Address()}, admin: kadm.NewClient(client), topic: "orders", origin: uuid.NewString()},
 		address:    server.Guarded(),
 	}
-	for _, topic := range []string{"orders", "secret"} {
+	for _, topic := range []string{"orders", "secret", "readable"} {
 		_, err := made.admin.CreateTopic(t.Context(), 2, 1, nil, topic)
 		require.NoError(t, err)
 	}
@@ -182,6 +182,7 @@ func TestKafkaSinks_RightsAndPasswordsAreNoFaultOfAMessage(t *testing.T) {
 		err := plain.Publish(t.Context(), page)[0]
 		require.True(t, errors.Is(err, outbox.ErrOutage) || errors.Is(err, outbox.ErrTopicOutage), "%v", err)
 	}
+	k.grant(kadm.NewACLs().Topics("readable").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpDescribe))
 	k.grant(append(transactions(), write("orders"))...)
 	k.reaches(plain, "orders", 0)
 
@@ -204,22 +205,25 @@ func TestKafkaSinks_RightsAndPasswordsAreNoFaultOfAMessage(t *testing.T) {
 
 		// A topic that the relay may not write to holds up nothing else.
 		page := outbox.Page{Origin: k.origin, Bucket: 3, Epoch: epoch, Inherited: true}
-		for i, topic := range []string{"orders", "secret", "orders"} {
-			page.Messages = append(page.Messages, outgoing(topic, fmt.Sprint(i), ""))
-			page.Messages[i].Number = k.next.Add(1)
+		for _, forbidden := range []string{"secret", "readable"} {
+			page.Messages = nil
+			for i, topic := range []string{"orders", forbidden, "orders"} {
+				page.Messages = append(page.Messages, outgoing(topic, fmt.Sprint(i), ""))
+				page.Messages[i].Number = k.next.Add(1)
+			}
+			results := k.hears("TOPIC_AUTHORIZATION_FAILED", to, page, 1)
+			require.ErrorIs(t, results[1], outbox.ErrTopicOutage, name)
+			for _, i := range []int{0, 2} {
+				require.True(t, results[i] == nil || errors.Is(results[i], outbox.ErrNotTried), "%s: %v", name, results[i])
+			}
+			k.reaches(to, "orders", epoch)
 		}
-		results := k.hears("TOPIC_AUTHORIZATION_FAILED", to, page, 1)
-		require.ErrorIs(t, results[1], outbox.ErrTopicOutage, name)
-		for _, i := range []int{0, 2} {
-			require.True(t, results[i] == nil || errors.Is(results[i], outbox.ErrNotTried), "%s: %v", name, results[i])
-		}
-		k.reaches(to, "orders", epoch)
 
 		// The password changes on the broker first.
 		k.password("changed")
 		page.Messages = []store.Outgoing{outgoing("orders", "", "")}
 		page.Messages[0].Number = k.next.Add(1)
-		results = k.hears("SASL_AUTHENTICATION_FAILED", to, page, 0)
+		results := k.hears("SASL_AUTHENTICATION_FAILED", to, page, 0)
 		require.ErrorIs(t, results[0], outbox.ErrOutage, name)
 		k.password("right")
 		k.reaches(to, "orders", epoch)

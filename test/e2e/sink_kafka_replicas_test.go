@@ -58,16 +58,31 @@ func TestKafkaSinks_ATopicThatLacksReplicasIsNoFaultOfAMessage(t *testing.T) {
 	others := outbox.Page{Messages: []store.Outgoing{messages[0], messages[2]}}
 	require.Eventually(t, func() bool { return errors.Join(plain.Publish(t.Context(), others)...) == nil }, patience, 50*time.Millisecond)
 
-	// Kafka can't end the transaction that has met the topic. Its bucket waits until that is possible, and
-	// nothing is counted: a relay blames messages for an outage that others get past.
-	require.ErrorIs(t, transactional.publish(1, messages...)[1], outbox.ErrTopicOutage)
-	for _, err := range transactional.publish(1, others.Messages...) {
-		require.ErrorIs(t, err, outbox.ErrFenced)
+	// Kafka can't end the transaction that has met the topic. Only that topic's messages wait until it can, and nothing is counted.
+	for range 2 {
+		results := transactional.publish(1, messages...)
+		require.ErrorIs(t, results[1], outbox.ErrTopicOutage)
+		require.Equal(t, noErrors(2), []error{results[0], results[2]})
 	}
-	takeover := outbox.Takeover{Bucket: 3, Epoch: 1}
-	require.ErrorIs(t, transactional.Resume(t.Context(), takeover), outbox.ErrOutage)
+	require.Equal(t, noErrors(1), k.owner(2, short).publish(1, k.numbered(4, 4)...))
+	next := k.owner(3, short)
 	_, err = k.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "min.insync.replicas", Value: new("1")}}, "stuck")
 	require.NoError(t, err)
-	require.Eventually(t, func() bool { return transactional.Resume(t.Context(), takeover) == nil }, patience, 50*time.Millisecond)
-	require.Equal(t, noErrors(3), transactional.publish(1, messages...))
+	require.Eventually(t, func() bool { return errors.Join(next.publish(1, messages[1])...) == nil }, patience, 50*time.Millisecond)
+
+	// A topic that loses its replicas after the sink has looked spoils one round.
+	unwarned, number := k.owner(4, short), int64(5)
+	page := func() []store.Outgoing {
+		number += 2
+		both := k.numbered(number, number+1)
+		both[1].Topic, both[1].Key = "stuck", "account-8"
+		return both
+	}
+	require.Equal(t, noErrors(2), unwarned.publish(1, page()...))
+	_, err = k.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "min.insync.replicas", Value: new("2")}}, "stuck")
+	require.NoError(t, err)
+	require.Eventually(t, func() bool { return errors.Is(unwarned.publish(1, page()...)[1], outbox.ErrTopicOutage) }, patience, 50*time.Millisecond)
+	results := unwarned.publish(1, page()...)
+	require.NoError(t, results[0])
+	require.ErrorIs(t, results[1], outbox.ErrTopicOutage)
 }

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,12 +16,13 @@ import (
 
 // bucket publishes one bucket, from one takeover on. Its worker calls it from one goroutine, and waits while a round uses it.
 type bucket struct {
-	sink   *Transactional
-	apart  *transactor
-	epoch  int64
-	number int
-	key    string // of its record of numbers
-	name   string // see headerOwner
+	sink  *Transactional
+	apart *transactor
+	epoch int64
+	key   string // of its record of numbers
+	// partition is its own in the topic of numbers. A new owner reads only that one, so it must be the same for all.
+	partition int32
+	name      string // see headerOwner
 
 	// resumed means that what earlier owners have left is known, and lost that there has been another owner since.
 	resumed, lost bool
@@ -63,18 +65,18 @@ func (b *bucket) publish(ctx context.Context, page outbox.Page) []error {
 			messages, places = append(messages, one), append(places, i)
 		}
 	}
-	for i, err := range b.sendInSteps(ctx, messages, page.Round) {
+	for i, err := range b.sendInSteps(ctx, b.usual(), messages, page.Round) {
 		results[places[i]] = err
 	}
 	return results
 }
 
 // sendInSteps sends first what is beyond doubt, with the round. Then it sends apart each key's first message that may be refused, and then
-// the rest of those keys.
-func (b *bucket) sendInSteps(ctx context.Context, messages []store.Outgoing, round int64) []error {
+// the rest of those keys. If none is in doubt, it sends all by one producer.
+func (b *bucket) sendInSteps(ctx context.Context, by *transactor, messages []store.Outgoing, round int64) []error {
 	doubts := b.sink.terms.doubted(ctx, messages, b.sink.config.Topic, &b.sink.suspects)
 	if doubts == nil {
-		return b.send(ctx, b.usual(), messages, round)
+		return b.send(ctx, by, messages, round)
 	}
 	var steps [3][]int
 	behind := make(map[string]bool)
@@ -90,7 +92,7 @@ func (b *bucket) sendInSteps(ctx context.Context, messages []store.Outgoing, rou
 	results := all(messages, outbox.ErrNotTried)
 	var before []store.Outgoing
 	var failed []error
-	by := b.usual()
+	by = b.usual()
 	for _, step := range steps {
 		if slices.ContainsFunc(failed, halts) {
 			break
@@ -126,6 +128,8 @@ func (b *bucket) send(ctx context.Context, by *transactor, messages []store.Outg
 	case refused == nil:
 		b.numbers = known
 		return all(messages, nil)
+	case by != b.apart && !slices.Contains(refused, errStuck): // the culprit may be another bucket's
+		return b.sendInSteps(ctx, b.apart, messages, round)
 	case slices.ContainsFunc(refused, atFault):
 		for i, err := range refused {
 			if !atFault(err) {
@@ -133,8 +137,6 @@ func (b *bucket) send(ctx context.Context, by *transactor, messages []store.Outg
 			}
 		}
 		return refused
-	case by != b.apart: // the culprit may be another bucket's
-		return b.send(ctx, b.apart, messages, round)
 	case len(messages) == 1:
 		return refused
 	}
@@ -175,7 +177,9 @@ func (b *bucket) sendBehind(ctx context.Context, by *transactor, before []store.
 }
 
 // commit publishes messages and their numbers in one transaction, or else the marker. It returns nil, nil on success, refused if messages
-// were refused, or an error if the broker or this owner is at fault. After a failure nothing is published, unless unsure is set.
+// were refused or turned away, or an error if the broker or this owner is at fault. After a failure nothing is published, unless unsure is set.
+//
+// After a failure of the producer or the numbers, it tries once more with a new client, and then apart.
 func (b *bucket) commit(ctx context.Context, by *transactor, messages []store.Outgoing, known numbers) (refused []error, err error) {
 	for mishaps := 0; ; {
 		own := b.partOf(messages, known)
@@ -187,7 +191,6 @@ func (b *bucket) commit(ctx context.Context, by *transactor, messages []store.Ou
 		}
 		switch {
 		case own.committed:
-			b.clear(by, own)
 			return nil, nil
 		case b.lost:
 			return nil, errOvertaken
@@ -197,21 +200,25 @@ func (b *bucket) commit(ctx context.Context, by *transactor, messages []store.Ou
 			return nil, own.err
 		case errors.Is(own.err, errStuck) && b.resumed:
 			return all(messages, errStuck), nil
-		case own.err == nil && errors.Join(own.answers...) == nil: // another bucket was the cause
+		case own.turnedAway:
+			return all(messages, outbox.ErrNotTried), nil
+		case own.err == nil && !own.hasFailed(): // another bucket was the cause
 			continue
 		}
-		refused, fault := b.blame(by, own)
-		if fault == nil {
+		ofNumbers := own.answers[len(messages)]
+		refused, fault := blame(own)
+		switch mishaps++; {
+		case fault == nil:
 			return refused, nil
-		}
-		if mishaps++; mishaps == 1 && !late(fault) { // the second try has a new client
-			continue
-		}
-		if own.err != nil || own.answers[len(messages)] == nil {
+		case mishaps == 1 && !late(fault):
+		case by != b.apart:
+			by = b.apart
+			b.sink.suspects.add(b.key)
+		case own.err == nil && ofNumbers != nil:
+			return nil, b.noNumbers(fault)
+		default:
 			return nil, b.over(fault)
 		}
-		b.sink.suspects.add(b.key)
-		return nil, b.noNumbers(fault)
 	}
 }
 
@@ -220,46 +227,24 @@ func (b *bucket) partOf(messages []store.Outgoing, known numbers) *part {
 	if b.transaction++; !b.resumed {
 		key += ownerSuffix
 	}
-	return &part{of: b, records: append(b.sink.config.records(messages), kgo.Record{
-		Topic: b.sink.config.Numbers, Key: []byte(key), Value: known.encode(b.epoch, b.transaction),
-		Headers: []kgo.RecordHeader{{Key: headerOwner, Value: []byte(b.name)}}, Context: pinned{context.Background(), b.number},
+	return &part{of: b, answers: make([]error, len(messages)+1), records: append(b.sink.config.records(messages), kgo.Record{
+		Topic: b.sink.config.Numbers, Partition: b.partition, Key: []byte(key), Value: known.encode(b.epoch, b.transaction),
+		Headers: []kgo.RecordHeader{{Key: headerOwner, Value: []byte(b.name)}},
 	})}
 }
 
-// clear lets the suspects of a part that has committed back into the rounds.
-func (b *bucket) clear(by *transactor, own *part) {
-	if by == b.apart {
-		b.sink.suspects.worked(b.key)
-		for i := range own.records {
-			b.sink.suspects.worked(own.records[i].Topic)
-		}
-	}
-}
-
 // blame returns what is wrong with each message of a part, or else the fault of its producer or its numbers.
-func (b *bucket) blame(by *transactor, own *part) (refused []error, fault error) {
+func blame(own *part) (refused []error, fault error) {
 	last := len(own.records) - 1
-	if own.err != nil {
-		return nil, own.err
-	} else if own.answers[last] != nil {
-		return nil, own.answers[last]
+	if fault = cmp.Or(own.err, own.answers[last]); fault != nil {
+		return nil, fault
 	}
 	refused = make([]error, last)
-	topics := make(map[string]bool) // true for those that may spoil a round
 	for i, answer := range own.answers[:last] {
-		topic := own.records[i].Topic
-		if refused[i] = classify(answer, topic); late(answer) { // and the numbers are stored
+		if refused[i] = classify(answer, own.records[i].Topic); late(answer) { // and the numbers are stored
 			refused[i] = errStuck
 		} else if errors.Is(refused[i], outbox.ErrOutage) {
 			return nil, answer
-		}
-		if answer != nil {
-			topics[topic] = topics[topic] || by != b.apart || errors.Is(refused[i], outbox.ErrTopicOutage)
-		}
-	}
-	for topic, spoils := range topics {
-		if b.sink.terms.forget(topic); spoils {
-			b.sink.suspects.add(topic)
 		}
 	}
 	return refused, nil

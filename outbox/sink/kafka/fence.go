@@ -31,8 +31,7 @@ var errOvertaken = fmt.Errorf("%w: another has written to the topic of numbers",
 
 // position is how far a bucket's partition of the topic of numbers is known to have nothing from another owner.
 type position struct {
-	partition int32
-	next      int64
+	next int64
 	// producer has written the record before next, or is -1.
 	producer int64
 	at       time.Time
@@ -50,11 +49,18 @@ func (b *bucket) isAbout(record *kgo.Record) bool {
 }
 
 // takeOver writes the marker, fences an owner of an earlier release, and learns what was published.
-func (b *bucket) takeOver(ctx context.Context, formerID string) error {
+func (b *bucket) takeOver(ctx context.Context, number int, formerID string) error {
+	brief, cancel := context.WithTimeout(ctx, b.sink.config.PublishTimeout)
+	defer cancel()
+	topic, err := b.sink.numbersTopic(brief)
+	if err != nil {
+		return b.noNumbers(err)
+	}
+	b.partition = int32(number % max(len(topic.Partitions), 1)) //nolint:gosec // there are 16 buckets
 	if _, err := b.commit(ctx, b.usual(), nil, nil); err != nil {
 		return err
 	}
-	brief, cancel := context.WithTimeout(ctx, b.sink.config.PublishTimeout)
+	brief, cancel = context.WithTimeout(ctx, b.sink.config.PublishTimeout)
 	defer cancel()
 	if err := b.sink.raiseEpoch(brief, formerID, math.MaxInt64); err != nil {
 		return b.over(err)
@@ -62,7 +68,7 @@ func (b *bucket) takeOver(ctx context.Context, formerID string) error {
 	const firstLookBack = 100
 	var found *kgo.Record
 	for back, marker := int64(firstLookBack), b.seen.next-1; found == nil; back *= 10 {
-		err := b.readCommitted(ctx, &span{partition: b.seen.partition, from: max(0, marker-back), to: marker, visit: func(record *kgo.Record) {
+		err := b.readCommitted(ctx, &span{partition: b.partition, from: max(0, marker-back), to: marker, visit: func(record *kgo.Record) {
 			if string(record.Key) == b.key {
 				found = record
 			}
@@ -81,36 +87,40 @@ func (b *bucket) takeOver(ctx context.Context, formerID string) error {
 	return nil
 }
 
-// checkOwners is called when the parts' records are stored. It marks each bucket as lost that another owner has written about before its record.
-func (t *Transactional) checkOwners(ctx context.Context, parts []*part) error {
-	var gaps []*span
-	for _, one := range parts {
+// checkOwners is called when the parts' records are stored. It marks each bucket as lost that has had another owner before its record,
+// and fails each part for which that is unknown.
+func (t *Transactional) checkOwners(ctx context.Context, parts []*part) {
+	gaps := make([]*span, len(parts))
+	for i, one := range parts {
 		b, own := one.of, one.numbers()
+		gaps[i] = new(span)
 		switch gap := own.Offset - b.seen.next; {
 		case !b.resumed: // it is the marker
-		case own.Partition != b.seen.partition, gap < 0: // the topic has grown, or was made again
+		case gap < 0: // the topic was made again
 			b.lost = true
-		case gap == 0, gap == 1 && own.ProducerID == b.seen.producer: // that one is the end of the producer's last transaction
+		case gap == 1 && own.ProducerID == b.seen.producer: // that is the end of the producer's last transaction
 		default:
-			gaps = append(gaps, b.gapTo(own.Offset))
+			gaps[i] = b.gapTo(own.Offset)
 		}
 	}
-	if err := t.read(ctx, gaps, nil); err != nil {
-		return fmt.Errorf("topic %s: read: %w", t.config.Numbers, err)
+	err := t.read(ctx, gaps, nil)
+	for i, one := range parts {
+		if own := one.numbers(); gaps[i].isRead() {
+			one.of.seen = position{next: own.Offset + 1, producer: own.ProducerID, at: time.Now()}
+		} else {
+			one.answers[len(one.answers)-1] = fmt.Errorf("read: %w", err)
+		}
 	}
-	for _, one := range parts {
-		own := one.numbers()
-		one.of.seen = position{partition: own.Partition, next: own.Offset + 1, producer: own.ProducerID, at: time.Now()}
-	}
-	return nil
 }
 
 // gapTo returns the unchecked records before an offset. If some were deleted, one of them may have been a marker.
 func (b *bucket) gapTo(end int64) *span {
 	return &span{
-		partition: b.seen.partition, from: b.seen.next, to: end,
+		partition: b.partition, from: b.seen.next, to: end,
 		visit: func(record *kgo.Record) {
-			b.lost = b.lost || b.isAbout(record) && headerOf(record, headerOwner) != b.name
+			owner := headerOf(record, headerOwner)
+			isDoomed := owner != "" && string(record.Key) == b.key // unless its marker is here too, its own check finds this owner's
+			b.lost = b.lost || b.isAbout(record) && owner != b.name && !isDoomed
 		},
 		deleted: func() { b.lost = true },
 	}
@@ -139,8 +149,8 @@ func (b *bucket) settle(ctx context.Context) (committed bool, _ error) {
 		return false, away
 	}
 	err := b.readCommitted(ctx, &span{
-		partition: b.seen.partition, from: b.unsure.offset, to: b.unsure.offset + 1,
-		visit: func(*kgo.Record) { committed = true }, deleted: func() { b.lost = true },
+		partition: b.partition, from: b.unsure.offset, to: b.unsure.offset + 1,
+		visit: func(record *kgo.Record) { committed = headerOf(record, headerOwner) == b.name }, deleted: func() { b.lost = true },
 	})
 	if err != nil {
 		return false, err

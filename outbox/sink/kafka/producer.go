@@ -23,8 +23,9 @@ type producer struct {
 	client  *kgo.Client
 	largest func(topic string) int32 // bytes of a batch
 
-	mu    sync.Mutex      // held while messages are published
-	taken map[string]bool // topics of which the client knows the partitions
+	mu         sync.Mutex      // held while messages are published
+	taken      map[string]bool // topics of which the client knows the partitions
+	isReplaced bool
 }
 
 func openProducer(config Config) (*producer, error) {
@@ -36,10 +37,14 @@ func openProducer(config Config) (*producer, error) {
 	return &producer{config: config, client: client, largest: largest, taken: make(map[string]bool)}, nil
 }
 
-func (p *producer) publish(ctx context.Context, messages []store.Outgoing) []error {
+// publish sends nothing if the producer is replaced.
+func (p *producer) publish(ctx context.Context, messages []store.Outgoing) (results []error, isSent bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	results := all(messages, outbox.ErrNotTried)
+	if p.isReplaced {
+		return nil, false
+	}
+	results = all(messages, outbox.ErrNotTried)
 	left := make([]int, len(messages))
 	for i := range left {
 		left[i] = i
@@ -56,7 +61,7 @@ func (p *producer) publish(ctx context.Context, messages []store.Outgoing) []err
 			}
 		}
 	}
-	return results
+	return results, true
 }
 
 // explain replaces the results of publish that don't tell what is at fault. No round waits for that.

@@ -29,6 +29,8 @@ type span struct {
 	deleted func()
 }
 
+func (s *span) isRead() bool { return s.from >= s.to }
+
 // toEnd is a span's end until the broker has told the partition's.
 const toEnd = math.MaxInt64
 
@@ -41,14 +43,14 @@ func (t *Transactional) read(ctx context.Context, spans []*span, waiting func())
 		return sum
 	}
 	for {
-		if spans = slices.DeleteFunc(slices.Clone(spans), func(one *span) bool { return one.from >= one.to }); len(spans) == 0 {
+		if spans = slices.DeleteFunc(slices.Clone(spans), (*span).isRead); len(spans) == 0 {
 			return nil
 		}
 		before, err := progress(), t.fetch(ctx, spans)
-		if err != nil && !kerr.IsRetriable(err) {
+		if refusal, is := errors.AsType[*kerr.Error](err); is && !refusal.Retriable || errors.Is(err, kgo.ErrClientClosed) { // a connection may break
 			return err
 		}
-		if progress() > before || spans[0].from >= spans[0].to {
+		if progress() > before || spans[0].isRead() {
 			continue
 		}
 		if err == nil && waiting != nil {
@@ -62,15 +64,16 @@ func (t *Transactional) read(ctx context.Context, spans []*span, waiting func())
 
 // fetch asks each leader once, and for each partition one span. The broker must not wait for records: the requests of all buckets share a connection.
 func (t *Transactional) fetch(ctx context.Context, spans []*span) error {
-	known, err := kadm.NewClient(t.shared).Metadata(ctx, t.config.Numbers)
-	if err = cmp.Or(err, known.Topics.Error()); err != nil {
+	topic, err := t.numbersTopic(ctx)
+	if err != nil {
 		return err
 	}
-	topic, byLeader := known.Topics[t.config.Numbers], make(map[int32]map[int32]*span)
+	byLeader := make(map[int32]map[int32]*span)
 	for _, one := range spans {
 		place, has := topic.Partitions[one.partition]
 		if !has || place.Leader < 0 {
-			return kerr.LeaderNotAvailable
+			err = kerr.LeaderNotAvailable
+			continue
 		}
 		if byLeader[place.Leader] == nil {
 			byLeader[place.Leader] = make(map[int32]*span)
@@ -81,7 +84,13 @@ func (t *Transactional) fetch(ctx context.Context, spans []*span) error {
 	for leader, some := range byLeader {
 		asking.Go(func() error { return t.fetchFrom(ctx, leader, topic, some) })
 	}
-	return asking.Wait()
+	return cmp.Or(asking.Wait(), err)
+}
+
+// numbersTopic is at most metadataMinAge old.
+func (t *Transactional) numbersTopic(ctx context.Context) (kadm.TopicDetail, error) {
+	known, err := kadm.NewClient(t.shared).Metadata(ctx, t.config.Numbers)
+	return known.Topics[t.config.Numbers], cmp.Or(err, known.Topics.Error())
 }
 
 func (t *Transactional) fetchFrom(ctx context.Context, leader int32, of kadm.TopicDetail, spans map[int32]*span) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/oncebox/oncebox/internal/bell"
@@ -30,7 +31,7 @@ const linger = time.Millisecond
 
 func newRounds[T any]() *rounds[T] { return &rounds[T]{turn: make(chan struct{}, 1)} }
 
-// join returns once send has had the item, or if ctx ends before that. The context of send ends with that of any caller.
+// join returns once send has had the item, or if ctx ends before that. The context of send ends with that of the last caller.
 func (r *rounds[T]) join(ctx context.Context, item T, send func(context.Context, []T)) {
 	own := &caller[T]{ctx, item, make(chan struct{})}
 	r.mu.Lock()
@@ -69,13 +70,21 @@ func (r *rounds[T]) lead(ctx context.Context, send func(context.Context, []T)) {
 	callers := r.waiting
 	r.waiting = nil
 	r.mu.Unlock()
-	ctx, cancel := context.WithCancel(ctx)
+	together, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
+	var gone atomic.Int64
 	items := make([]T, len(callers))
 	for i, one := range callers {
 		items[i] = one.item
 		defer close(one.done)
-		defer context.AfterFunc(one.ctx, cancel)()
+		defer context.AfterFunc(one.ctx, func() {
+			if gone.Add(1) == int64(len(callers)) {
+				cancel()
+			}
+		})()
+	}
+	if len(callers) > 1 {
+		ctx = together
 	}
 	send(ctx, items)
 	r.mu.Lock()

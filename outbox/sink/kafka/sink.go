@@ -58,30 +58,32 @@ func (s *Sink) PageMessages() int { return 1000 }
 // Publish sends a page; see [outbox.Sink].
 func (s *Sink) Publish(ctx context.Context, page outbox.Page) []error {
 	own, at := &sending{messages: page.Messages}, ofRounds
-	if slices.ContainsFunc(page.Messages, func(one store.Outgoing) bool { return s.suspects.has(one.Topic) }) {
-		at = place{page.Origin, page.Bucket}
-		s.send(ctx, at, []*sending{own})
-	} else {
-		s.rounds.join(ctx, own, func(ctx context.Context, pages []*sending) { s.send(ctx, ofRounds, pages) })
+	if !s.isSuspect(own) {
+		s.rounds.join(ctx, own, func(ctx context.Context, pages []*sending) {
+			s.send(ctx, ofRounds, slices.DeleteFunc(pages, s.isSuspect))
+		})
 	}
 	if own.results == nil {
-		return all(page.Messages, fmt.Errorf("%w: no answer: %w", outbox.ErrOutage, context.Cause(ctx)))
-	} else if own.by == nil {
+		at = place{page.Origin, page.Bucket}
+		s.send(ctx, at, []*sending{own})
+	}
+	if own.by == nil {
 		return own.results
 	}
-	wasShared := slices.Clone(own.results)
 	own.by.explain(ctx, page.Messages, own.results)
 	for i, err := range own.results {
-		if topic := page.Messages[i].Topic; errors.Is(err, outbox.ErrTopicOutage) || at == ofRounds && ofBatch(wasShared[i]) {
-			s.suspects.add(topic)
-		} else if err == nil && at != ofRounds {
-			s.suspects.worked(topic)
+		if errors.Is(err, errStuck) {
+			s.suspects.add(page.Messages[i].Topic)
 		}
 	}
 	if slices.ContainsFunc(own.results, outworn) {
 		s.replace(at, own.by)
 	}
 	return own.results
+}
+
+func (s *Sink) isSuspect(page *sending) bool {
+	return slices.ContainsFunc(page.messages, func(one store.Outgoing) bool { return s.suspects.has(one.Topic) })
 }
 
 // send publishes pages as if they were one. No two of an outbox have a key in common.
@@ -91,14 +93,28 @@ func (s *Sink) send(ctx context.Context, at place, pages []*sending) {
 		messages = append(messages, one.messages...)
 	}
 	var results []error
-	by, err := s.producer(at)
-	if err != nil {
-		results = all(messages, fmt.Errorf("%w: %w", outbox.ErrOutage, err))
-	} else {
-		results = by.publish(ctx, messages)
+	var by *producer
+	for isSent := false; !isSent; {
+		var err error
+		if err = context.Cause(ctx); err == nil {
+			by, err = s.producer(at)
+		}
+		if err != nil {
+			by, results = nil, all(messages, fmt.Errorf("%w: %w", outbox.ErrOutage, err))
+			break
+		}
+		results, isSent = by.publish(ctx, messages)
+	}
+	someWork := slices.Contains(results, nil)
+	for i, err := range results {
+		if topic := messages[i].Topic; errors.Is(err, outbox.ErrTopicOutage) || late(err) && someWork || at == ofRounds && ofBatch(err) {
+			s.suspects.add(topic)
+		} else if err == nil && at != ofRounds {
+			s.suspects.worked(topic)
+		}
 	}
 	for _, one := range pages {
-		one.by, one.results, results = by, slices.Clip(results[:len(one.messages)]), results[len(one.messages):]
+		one.by, one.results, results = by, results[:len(one.messages):len(one.messages)], results[len(one.messages):]
 	}
 }
 
@@ -128,6 +144,7 @@ func (s *Sink) replace(at place, worn *producer) {
 	s.mu.Unlock()
 	worn.mu.Lock() // while another page is sent with it
 	defer worn.mu.Unlock()
+	worn.isReplaced = true
 	worn.client.Close()
 }
 

@@ -74,11 +74,11 @@ func (t *Transactional) Resume(ctx context.Context, from outbox.Takeover) error 
 		t.apart[at] = t.newTransactor(true)
 	}
 	taken := &bucket{
-		sink: t, apart: t.apart[at], epoch: from.Epoch, number: from.Bucket, key: fmt.Sprintf("%s/%d", from.Origin, from.Bucket),
+		sink: t, apart: t.apart[at], epoch: from.Epoch, key: fmt.Sprintf("%s/%d", from.Origin, from.Bucket),
 		name: rand.Text(), numbers: make(numbers),
 	}
 	t.mu.Unlock()
-	if err := taken.takeOver(ctx, fmt.Sprintf("%s-%s-%d", t.config.IDPrefix, from.Origin, from.Bucket)); err != nil {
+	if err := taken.takeOver(ctx, from.Bucket, fmt.Sprintf("%s-%s-%d", t.config.IDPrefix, from.Origin, from.Bucket)); err != nil {
 		return err
 	}
 	t.mu.Lock()

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -41,6 +42,7 @@ type part struct {
 	// committed is certain. unsure means that the commit was sent, and has failed with err.
 	committed, unsure bool
 	err               error
+	turnedAway        bool
 }
 
 func (p *part) numbers() *kgo.Record { return &p.records[len(p.records)-1] }
@@ -51,19 +53,25 @@ func (t *Transactional) newTransactor(isApart bool) *transactor {
 
 func (c Config) newID() string { return c.IDPrefix + "-relay-" + rand.Text() }
 
+func (p *part) hasFailed() bool { return errors.Join(p.answers...) != nil }
+
 // run is one transaction. It commits if all records are stored, and no bucket has had another owner.
 func (p *transactor) run(ctx context.Context, parts []*part) {
+	if parts = slices.DeleteFunc(parts, p.turnsAway); len(parts) == 0 {
+		return
+	}
 	sending, cancel := context.WithTimeout(ctx, p.sink.config.PublishTimeout)
 	defer cancel()
 	client, err := p.begin(sending)
 	if err == nil {
 		err = p.store(sending, client, parts)
 	}
-	isStored := err == nil && !slices.ContainsFunc(parts, func(one *part) bool { return errors.Join(one.answers...) != nil })
-	if isStored {
-		err = p.sink.checkOwners(sending, parts)
+	if slices.ContainsFunc(parts, (*part).hasFailed) { // that tells more
+		err = nil
+	} else if err == nil {
+		p.sink.checkOwners(sending, parts)
 	}
-	commits := isStored && err == nil && ctx.Err() == nil && !slices.ContainsFunc(parts, func(one *part) bool { return one.of.lost })
+	commits := err == nil && ctx.Err() == nil && !slices.ContainsFunc(parts, func(one *part) bool { return one.of.lost || one.hasFailed() })
 
 	ending, stop := context.WithTimeout(context.WithoutCancel(ctx), p.sink.config.PublishTimeout) // or the outcome would stay open
 	defer stop()
@@ -72,15 +80,35 @@ func (p *transactor) run(ctx context.Context, parts []*part) {
 		err = client.EndTransaction(ending, kgo.TryCommit)
 	}
 	if !commits || err != nil {
-		isSlow := client == nil && late(err) // a new one would have to connect again
-		if away := p.abort(ending, client, isSlow || err == nil && p.isUnharmed(parts)); away != nil {
-			err = away
-		}
+		err = cmp.Or(p.abort(ending, client, err == nil && p.isUnharmed(parts)), err)
 	}
 	for _, one := range parts {
-		one.committed, one.unsure, one.err = commits && err == nil, commits && err != nil, err
-		if !commits && ctx.Err() != nil { // it may be another caller's
-			one.answers, one.err = nil, nil
+		if one.committed, one.unsure, one.err = commits && err == nil, commits && err != nil, err; err == nil && ctx.Err() == nil {
+			p.judge(one)
+		}
+	}
+}
+
+// turnsAway keeps a part out of the round if one of its topics has become a suspect while it waited.
+func (p *transactor) turnsAway(one *part) bool {
+	one.turnedAway = !p.isApart && slices.ContainsFunc(one.records[:len(one.records)-1], func(record kgo.Record) bool { return p.sink.suspects.has(record.Topic) })
+	return one.turnedAway
+}
+
+// judge updates the suspects, before the next round begins. If the numbers have failed, the other answers prove nothing.
+func (p *transactor) judge(one *part) {
+	suspected, last := &p.sink.suspects, len(one.records)-1
+	if one.committed && p.isApart {
+		suspected.worked(one.of.key)
+	}
+	for i := 0; i < last && (p.isApart || !one.committed) && one.answers[last] == nil; i++ {
+		switch topic, answer := one.records[i].Topic, one.answers[i]; {
+		case one.committed:
+			suspected.worked(topic)
+		case answer != nil:
+			if p.sink.terms.forget(topic); !p.isApart || !ofBatch(answer) {
+				suspected.add(topic)
+			}
 		}
 	}
 }
@@ -121,8 +149,10 @@ func (p *transactor) open() (_ *kgo.Client, err error) {
 	return p.client, err
 }
 
-// store sends the parts' records, and waits for their answers. A producer that is apart leaves their size to the broker, so it sends them
-// in portions. After a portion with a failure, the rest is not sent, and has no error.
+// store sends the parts' records, and waits for their answers.
+//
+// A producer that is apart sends the numbers first, since a forbidden topic can fail all that is sent with it (franz-go, doTxnReq). It leaves
+// the size of a record to the broker, so it sends the rest in portions. After a failure, the rest is not sent, and has no error.
 func (p *transactor) store(ctx context.Context, client *kgo.Client, parts []*part) (err error) {
 	answered := new(sync.WaitGroup)
 	send := func(of *part, from, to int) {
@@ -140,29 +170,19 @@ func (p *transactor) store(ctx context.Context, client *kgo.Client, parts []*par
 	}
 	for _, one := range parts {
 		last := len(one.records) - 1
-		one.answers = make([]error, len(one.records))
 		one.numbers().Headers = append(one.numbers().Headers, kgo.RecordHeader{Key: headerTransaction, Value: []byte(p.id)})
 		send(one, last, last+1)
-		from := 0
-		for p.isApart && from+portion(one.records[from:last]) < last {
-			to := from + portion(one.records[from:last])
-			send(one, from, to)
-			if flush(); err != nil || errors.Join(one.answers...) != nil {
-				return unlessAnswered(err, parts)
+		for from, to := 0, last; from < last; from = to {
+			if p.isApart {
+				if flush(); err != nil || one.hasFailed() {
+					return err
+				}
+				to = from + portion(one.records[from:last])
 			}
-			from = to
+			send(one, from, to)
 		}
-		send(one, from, last)
 	}
 	flush()
-	return unlessAnswered(err, parts)
-}
-
-// unlessAnswered drops the error of a flush if a record has one, which tells more.
-func unlessAnswered(err error, parts []*part) error {
-	if slices.ContainsFunc(parts, func(one *part) bool { return errors.Join(one.answers...) != nil }) {
-		return nil
-	}
 	return err
 }
 
@@ -175,37 +195,38 @@ func (p *transactor) isUnharmed(parts []*part) bool {
 	return !slices.ContainsFunc(parts, func(one *part) bool { return slices.ContainsFunc(one.answers, harms) })
 }
 
-// abort ends the open transaction, so that readers need not wait for it. client is nil if none has begun.
-// It returns an outage if Kafka does not answer.
+// abort ends the open transaction, so that readers need not wait for it. client is nil if none has begun. It returns an outage if
+// Kafka does not answer.
+//
+// If Kafka answers and the transaction does not end, one of its topics lacks replicas, or its coordinator is unavailable. The rounds then
+// go on under a new ID. A producer that is apart waits, so that such transactions don't pile up.
 func (p *transactor) abort(ctx context.Context, client *kgo.Client, keepsClient bool) error {
 	away := ping(context.WithoutCancel(ctx), p.sink.shared)
-	if away == nil && keepsClient && (client == nil || client.EndTransaction(ctx, kgo.TryAbort) == nil) {
+	if away == nil && keepsClient && client.EndTransaction(ctx, kgo.TryAbort) == nil {
 		return nil
 	}
-	if p.discard(); client != nil {
-		if p.unended = true; away == nil {
-			_ = p.end(ctx) // the next transaction tries again
-		}
+	p.discard()
+	if p.unended = true; away != nil || client == nil && p.isApart {
+		return away
 	}
-	return away
+	if err := p.end(ctx); err != nil && !p.isApart {
+		p.id, p.unended = p.sink.config.newID(), false
+	}
+	return nil
 }
 
-// end aborts what a discarded client has left. Kafka can't finish that while one of the transaction's topics lacks replicas. The rounds
-// then go on under a new ID. A producer that is apart waits, so that such transactions don't pile up.
+// end aborts what a discarded client has left.
 func (p *transactor) end(ctx context.Context) error {
 	if !p.unended {
 		return nil
 	}
-	switch err := p.sink.raiseEpoch(ctx, p.id, p.sink.config.PublishTimeout/4); {
-	case errors.Is(err, kerr.ConcurrentTransactions) && p.isApart:
+	ctx, cancel := context.WithTimeout(ctx, p.sink.config.PublishTimeout/2)
+	defer cancel()
+	err := p.sink.raiseEpoch(ctx, p.id, p.sink.config.PublishTimeout/4)
+	if p.unended = err != nil; errors.Is(err, kerr.ConcurrentTransactions) && p.isApart {
 		return errStuck
-	case errors.Is(err, kerr.ConcurrentTransactions):
-		p.id = p.sink.config.newID()
-	case err != nil:
-		return err
 	}
-	p.unended = false
-	return nil
+	return err
 }
 
 func (p *transactor) discard() {

@@ -2,8 +2,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,14 +13,12 @@ import (
 	"github.com/oncebox/oncebox/test/kit/trouble"
 )
 
-const (
-	topic = "accounts"
-	role  = "relay"
-)
+const role = "relay"
 
-// bed is a database and a broker of a run's own. Relays log in as a role, and the rest as the owner.
+// bed is an outbox: a database and a topic of its own. Relays log in as a role, and the rest as the owner.
 type bed struct {
-	settings
+	*shared
+	number    int // from 0
 	database  *trouble.Postgres
 	pool      *pgxpool.Pool
 	st        *postgres.Store
@@ -28,11 +26,19 @@ type bed struct {
 	committed atomic.Int64 // messages, at least
 }
 
-func openBed(ctx context.Context, s settings) (b *bed, err error) {
-	b = &bed{settings: s}
+// shared is what the outboxes of a run have in common.
+type shared struct {
+	settings
+	server  *trouble.Broker
+	earlier []string       // relays of other releases
+	writing sync.WaitGroup // the outboxes whose troubles go on
+}
+
+func openBed(ctx context.Context, s *shared, number int) (b *bed, err error) {
+	b = &bed{shared: s, number: number}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, b.close())
+			b.close()
 		}
 	}()
 	if b.database, err = trouble.StartPostgres(ctx, role, true, nil); err != nil {
@@ -53,21 +59,17 @@ func openBed(ctx context.Context, s settings) (b *bed, err error) {
 	if b.st, err = postgres.New(b.pool, postgres.Config{}); err != nil {
 		return b, err
 	}
-	b.broker, err = openArena(ctx, s)
-	return b, err
+	b.broker = &arena{name: s.Broker, topic: fmt.Sprint("accounts", number), server: s.server}
+	return b, b.broker.with(ctx, b.broker.make)
 }
 
-func (b *bed) close() (err error) {
-	if b.broker != nil {
-		err = b.broker.server.Close()
-	}
+func (b *bed) close() {
 	if b.pool != nil {
 		b.pool.Close()
 	}
 	if b.database != nil {
 		b.database.Close()
 	}
-	return err
 }
 
 // versions are how many messages each account has committed.

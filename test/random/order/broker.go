@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -18,20 +17,9 @@ const duplicateWindow = 3 * time.Second
 
 // arena is the broker that a run publishes to, and what was in its topic.
 type arena struct {
-	name      string
-	server    *trouble.Broker
-	published []message
-}
-
-func openArena(ctx context.Context, s settings) (a *arena, err error) {
-	a = &arena{name: s.Broker}
-	if a.server, err = trouble.StartBroker(ctx, s.Broker); err != nil {
-		return nil, err
-	}
-	if err = a.with(ctx, a.make); err != nil {
-		return nil, errors.Join(err, a.server.Close())
-	}
-	return a, nil
+	name, topic string
+	server      *trouble.Broker
+	published   []message
 }
 
 // with does something on a connection of its own.
@@ -45,7 +33,7 @@ func (a *arena) with(ctx context.Context, do func(context.Context, brokers.Broke
 }
 
 func (a *arena) make(ctx context.Context, broker brokers.Broker) error {
-	err := broker.Make(ctx, topic)
+	err := broker.Make(ctx, a.topic)
 	if err != nil || a.name != brokers.NATS {
 		return err
 	}
@@ -58,7 +46,7 @@ func (a *arena) make(ctx context.Context, broker brokers.Broker) error {
 	if err != nil {
 		return err
 	}
-	_, err = js.UpdateStream(ctx, jetstream.StreamConfig{Name: topic, Subjects: []string{topic}, Duplicates: duplicateWindow})
+	_, err = js.UpdateStream(ctx, jetstream.StreamConfig{Name: a.topic, Subjects: []string{a.topic}, Duplicates: duplicateWindow})
 	return err
 }
 
@@ -69,7 +57,7 @@ func (a *arena) makeAnew(ctx context.Context) error {
 		if err := a.read(ctx); err != nil {
 			return err
 		}
-		if err := broker.Remove(ctx, topic); err != nil {
+		if err := broker.Remove(ctx, a.topic); err != nil {
 			return fmt.Errorf("remove topic: %w", err)
 		}
 		return a.make(ctx, broker)
@@ -78,7 +66,7 @@ func (a *arena) makeAnew(ctx context.Context) error {
 
 // read adds what is in the topic to what was read before.
 func (a *arena) read(ctx context.Context) error {
-	payloads, err := a.server.Read(ctx, topic)
+	payloads, err := a.server.Read(ctx, a.topic)
 	if err != nil {
 		return fmt.Errorf("read topic: %w", err)
 	}

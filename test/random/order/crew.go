@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"os/exec"
 	"slices"
 	"sync"
@@ -18,6 +19,7 @@ import (
 // points are where relays die.
 var points = []string{
 	failpoint.RelayPage, failpoint.RelayPublished, failpoint.RelaySaving, failpoint.RelayWindow, failpoint.RelayHandOver,
+	failpoint.KafkaCommit,
 }
 
 // mostHits is how often a relay passes a point at most before it dies there.
@@ -37,7 +39,7 @@ type crew struct {
 }
 
 func newCrew(b *bed) *crew {
-	return &crew{bed: b, random: rand.New(rand.NewPCG(b.Seed, 1<<40)), calmed: make(chan struct{})}
+	return &crew{bed: b, random: rand.New(rand.NewPCG(b.Seed+uint64(b.number), 1<<40)), calmed: make(chan struct{})}
 }
 
 // calm lets the relays work on in peace.
@@ -134,8 +136,15 @@ func (c *crew) hurt(ctx context.Context) {
 	}
 }
 
-// start runs a relay, which dies at a failpoint sooner or later if it is doomed.
+// start runs a relay. One that is doomed dies at a failpoint sooner or later, or is of an earlier release.
 func (c *crew) start(doomed bool) (*child.Process, error) {
+	if earlier := c.bed.earlier; doomed && len(earlier) > 0 && c.random.IntN(2) == 0 {
+		database, kafka := c.bed.database.Service(), c.bed.broker.server.Service
+		command := exec.CommandContext(context.Background(), earlier[c.random.IntN(len(earlier))],
+			database.Address, database.Password, kafka.Kafka, kafka.KafkaUser, kafka.KafkaPassword)
+		command.Stderr = os.Stderr
+		return child.Start(command)
+	}
 	command := child.Self(context.Background(), child.JSON(relayVariable, job{c.bed.database.Service(), c.bed.Broker, c.bed.broker.server.Service}))
 	if doomed {
 		point := points[c.random.IntN(len(points))]

@@ -8,10 +8,15 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"strings"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/test/kit/brokers"
+	"github.com/oncebox/oncebox/test/kit/trouble"
+	"github.com/oncebox/oncebox/test/random/rig/release"
 )
 
 // settings describe a run.
@@ -26,6 +31,8 @@ type settings struct {
 	Seed     uint64
 	Quick    bool // no waits in the writers
 	Broker   string
+	Outboxes int      // that share the broker
+	Beside   []string // commits whose relays run too
 }
 
 func main() {
@@ -54,26 +61,66 @@ func mainRun(ctx context.Context, args []string, out io.Writer) error {
 	flags.Uint64Var(&s.Seed, "seed", uint64(time.Now().UnixNano()), "of everything that is random")
 	flags.BoolVar(&s.Quick, "quick", false, "let writers not wait")
 	flags.StringVar(&s.Broker, "broker", brokers.NATS, "nats, kafka or rabbitmq")
+	flags.IntVar(&s.Outboxes, "outboxes", 1, "outboxes, each with a database, a topic and relays of its own")
+	beside := flags.String("beside", "", "on Kafka: commits, separated by commas, whose relays are half of all")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	fmt.Fprintln(os.Stderr, "seed", s.Seed)
-	result, err := run(ctx, s)
-	if err != nil {
-		return err
+	if s.Beside = strings.FieldsFunc(*beside, func(r rune) bool { return r == ',' }); len(s.Beside) > 0 && s.Broker != brokers.Kafka {
+		return errors.New("-beside needs -broker kafka")
 	}
-	result.print(out)
-	return result.verdict()
+	fmt.Fprintln(os.Stderr, "seed", s.Seed)
+	results, err := run(ctx, s)
+	for _, result := range results {
+		result.print(out)
+		err = errors.Join(err, result.verdict())
+	}
+	return err
 }
 
-// run writes, publishes and counts.
-func run(ctx context.Context, s settings) (result outcome, err error) {
-	bed, err := openBed(ctx, s)
+// run returns the outcome of each outbox.
+func run(ctx context.Context, s settings) (_ []outcome, err error) {
+	all := &shared{settings: s}
+	scratch, err := os.MkdirTemp("", "oncebox-order-")
 	if err != nil {
-		return result, err
+		return nil, err
 	}
-	defer func() { err = errors.Join(err, bed.close()) }()
+	defer os.RemoveAll(scratch)
+	for _, commit := range s.Beside {
+		built, err := release.Program{"test/random/order/earlier"}.Build(ctx, commit, scratch)
+		if err != nil {
+			return nil, err
+		}
+		all.earlier = append(all.earlier, built)
+	}
+	if all.server, err = trouble.StartBroker(ctx, s.Broker); err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, all.server.Close()) }()
+	beds := make([]*bed, max(s.Outboxes, 1))
+	for number := range beds {
+		if beds[number], err = openBed(ctx, all, number); err != nil {
+			return nil, err
+		}
+		defer beds[number].close()
+	}
+	results := make([]outcome, len(beds))
+	var running errgroup.Group
+	all.writing.Add(len(beds))
+	for number, one := range beds {
+		running.Go(func() (err error) {
+			results[number], err = runOutbox(ctx, one)
+			return err
+		})
+	}
+	if err := running.Wait(); err != nil {
+		return nil, err
+	}
+	return results, nil
+}
 
+// runOutbox writes, publishes and counts.
+func runOutbox(ctx context.Context, bed *bed) (result outcome, err error) {
 	began := time.Now()
 	nuisance := beginNuisance(ctx, bed)
 	wrong := beginWrong(ctx, bed)
@@ -85,8 +132,10 @@ func run(ctx context.Context, s settings) (result outcome, err error) {
 	ordeal := newOrdeal(bed, crew)
 	spare := ordeal.begin(ctx)
 
-	err = write(ctx, bed, func() bool { return bed.committed.Load() >= int64(s.Messages) && ordeal.complete() })
-	if err = errors.Join(err, spare()); err != nil {
+	err = write(ctx, bed, func() bool { return bed.committed.Load() >= int64(bed.Messages) && ordeal.complete() })
+	err = errors.Join(err, spare())
+	bed.writing.Done()
+	if bed.writing.Wait(); err != nil {
 		return result, err
 	}
 	if result.Written, err = bed.versions(ctx); err != nil {

@@ -41,6 +41,10 @@ func newOrdeal(b *bed, c *crew) *ordeal {
 		{"no login", database.LetsNobodyIn()}, {"password", database.ChangesThePassword()}, {"no rights", database.TakesGrantsBack()},
 		{"read-only", database.OnlyReads()}, {"locked", database.LocksTables()},
 	}
+	if b.number > 0 { // it suffers from those of the first
+		return o
+	}
+	topic := b.broker.topic
 	o.ofBroker = []named{
 		{"broker killed", server.Dies()}, {"topic made anew", o.makeTopicAnew},
 		{"broker's password", server.ChangesThePassword()}, {"topic forbidden", server.Forbids(topic)},
@@ -98,6 +102,10 @@ func (o *ordeal) hurtDatabase(ctx context.Context) error {
 // hurtBroker goes through what a broker suffers, in any order.
 func (o *ordeal) hurtBroker(ctx context.Context) error {
 	all := o.ofBroker
+	if len(all) == 0 {
+		<-ctx.Done()
+		return nil
+	}
 	for turn := 0; ; turn = (turn + 1) % len(all) {
 		if turn == 0 {
 			o.random.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })

@@ -25,10 +25,12 @@ func TestOrder_NothingIsLostDoubledOrReorderedAndWrongRelaysAreCaught(t *testing
 	for _, broker := range extent.Of([]string{brokers.NATS}, []string{brokers.NATS, brokers.Kafka, brokers.RabbitMQ}) {
 		t.Run(broker, func(t *testing.T) {
 			seed := extent.Seed(t)
-			result, err := run(t.Context(), settings{
+			results, err := run(t.Context(), settings{
 				Messages: 5_000, Writers: 24, Accounts: 200, Relays: 4, Every: 150 * time.Millisecond, Trouble: 2 * time.Second, Seed: seed, Broker: broker,
+				Beside: map[string][]string{brokers.Kafka: {"cbfb85d0"}}[broker],
 			})
 			require.NoError(t, err)
+			result := results[0]
 			result.print(t.Output())
 			require.NoError(t, result.verdict())
 			require.Positive(t, result.Kills, "no relay was killed")

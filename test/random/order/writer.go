@@ -116,7 +116,7 @@ func (w writer) change(ctx context.Context, tx pgx.Tx, count int) error {
 	messages := make([]outbox.Message, count)
 	for i := range messages {
 		one := message{account, version - int64(count) + int64(i) + 1}
-		messages[i] = outbox.Message{Topic: topic, Key: fmt.Sprint("account-", account), Payload: one.encode()}
+		messages[i] = outbox.Message{Topic: w.bed.broker.topic, Key: fmt.Sprint("account-", account), Payload: one.encode()}
 	}
 	if err := outbox.Append(ctx, w.bed.st.Tx(tx), messages...); err != nil {
 		return err

@@ -48,6 +48,7 @@ var contests = []contest{
 		{key: "river", name: "River, with 500 workers", share: 1, add: addRiver},
 		{key: "readme", name: "Handle and Publish", share: 1, add: addEventOnPostgres(relaying{})},
 		{key: "readmekept", name: "the same without its relay", share: 1, add: addEventOnPostgres(relaying{never: true})},
+		{key: "readmebatch", name: "Handle and Publish, Batch: 100", share: 4, add: addEventOnPostgres(relaying{batch: 100})},
 		{key: "readmelanes", name: "Handle and Publish, Concurrency: 12", share: 2, add: addEventOnPostgres(relaying{lanes: 12})},
 		{key: "readmelaneskept", name: "the same without its relay", share: 2, add: addEventOnPostgres(relaying{lanes: 12, never: true})},
 	}},

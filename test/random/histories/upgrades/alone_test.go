@@ -2,6 +2,7 @@ package upgrades
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -97,8 +98,7 @@ func TestAlone_ExpectsWhatAProgramAsksForAndNoMore(t *testing.T) {
 func TestAlone_ACommitIsThisTreeWhileOnlyTestsAndPagesDiffer(t *testing.T) {
 	t.Parallel()
 	tree := t.TempDir()
-	_, err := output(t.Context(), "../../../..", "git", "clone", "--quiet", "--shared", ".", tree)
-	require.NoError(t, err)
+	require.NoError(t, exec.CommandContext(t.Context(), "git", "clone", "--quiet", "--shared", "../../../..", tree).Run())
 	for _, c := range []struct {
 		file string
 		is   bool
@@ -106,7 +106,7 @@ func TestAlone_ACommitIsThisTreeWhileOnlyTestsAndPagesDiffer(t *testing.T) {
 		text, err := os.ReadFile(filepath.Join(tree, c.file))
 		require.NoError(t, err)
 		require.NoError(t, os.WriteFile(filepath.Join(tree, c.file), append(text, '\n'), 0o600))
-		is, err := isThisTree(t.Context(), tree, "HEAD")
+		is, err := sources.IsThisTree(t.Context(), tree, "HEAD")
 		require.NoError(t, err)
 		require.Equal(t, c.is, is, c.file)
 	}

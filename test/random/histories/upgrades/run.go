@@ -107,7 +107,7 @@ func (r *run) open(ctx context.Context) (closeAll func(), err error) {
 		return nil, err
 	}
 	defer os.RemoveAll(scratch)
-	if r.alone, err = isThisTree(ctx, "", r.From); err != nil {
+	if r.alone, err = sources.IsThisTree(ctx, "", r.From); err != nil {
 		return nil, err
 	}
 	if r.release, err = startWorker(ctx, r.From, scratch); err != nil {

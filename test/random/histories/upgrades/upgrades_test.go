@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
@@ -22,9 +23,9 @@ func releases(t *testing.T) (commits []string) {
 	line := regexp.MustCompile(`(?m)^RELEASES := (.*)`).FindSubmatch(makefile)
 	require.NotNil(t, line)
 	for commit := range strings.FieldsSeq(string(line[1])) {
-		found, err := output(t.Context(), "", "git", "ls-tree", "--full-tree", commit, "service.go")
+		found, err := exec.CommandContext(t.Context(), "git", "ls-tree", "--full-tree", commit, "service.go").Output()
 		require.NoError(t, err, "it takes a full clone")
-		if found != "" {
+		if len(found) > 0 {
 			commits = append(commits, commit)
 		}
 	}
