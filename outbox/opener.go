@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/destination"
 	"github.com/oncebox/oncebox/internal/failpoint"
 	"github.com/oncebox/oncebox/internal/metered"
 	"github.com/oncebox/oncebox/store"
@@ -24,7 +25,7 @@ const openMessages = 1000
 // openWindows polls for new messages in idle buckets: immediately when it hears of a commit or a delayed message
 // falls due, and otherwise at an interval that grows while there are none.
 func (s *session) openWindows(ctx context.Context) error {
-	wait := minPoll
+	wait, gathers := minPoll, destination.Behind(s.Relay).Gathers
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	var looked, next time.Time
@@ -49,12 +50,14 @@ func (s *session) openWindows(ctx context.Context) error {
 		}
 		unwatch()
 		news, unwatch = nil, func() {}
-		if soon := min(s.stream.between(), s.config.PollMax) - time.Since(looked); soon > 0 { // frequent commits share a window
+		if soon := min(s.stream.between(gathers), s.config.PollMax) - time.Since(looked); soon > 0 { // frequent commits share a window
 			next = time.Now().Add(soon)
 			timer.Reset(soon)
 			continue
 		}
-		s.awaitRound(ctx, looked)
+		if gathers {
+			s.awaitRound(ctx, looked)
+		}
 		looked = time.Now()
 		found, err := s.open(ctx)
 		if err != nil {

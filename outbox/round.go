@@ -9,7 +9,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/oncebox/oncebox/internal/destination"
 	"github.com/oncebox/oncebox/internal/rounds"
 	"github.com/oncebox/oncebox/store"
 )
@@ -39,12 +38,12 @@ func (s *stream) add(messages int, now time.Time) {
 	s.at = now
 }
 
-// between returns the least time from one round to the next.
-func (s *stream) between() time.Duration {
+// between returns the least time from one round to the next. A sink that gathers makes a round cheap, and paces a steady stream by itself.
+func (s *stream) between(gathers bool) time.Duration {
 	switch {
 	case s.recent >= fastFrom:
 		return 2 * sharedRound
-	case s.recent >= steadyFrom:
+	case s.recent >= steadyFrom && !gathers:
 		return sharedRound
 	}
 	return minPoll
@@ -53,12 +52,9 @@ func (s *stream) between() time.Duration {
 // longestRound is for how long a slow bucket holds up the next round.
 const longestRound = 100 * time.Millisecond
 
-// awaitRound waits until the last round is published, if the sink sends one at a time. Otherwise the buckets would fall into groups that
+// awaitRound waits until the last round is published, for a sink that sends one at a time. Otherwise the buckets would fall into groups that
 // take turns, and a message could wait for three transactions.
 func (s *session) awaitRound(ctx context.Context, began time.Time) {
-	if !destination.Behind(s.Relay).Gathers {
-		return
-	}
 	isBusy := func() bool {
 		s.turn.Lock()
 		defer s.turn.Unlock()
