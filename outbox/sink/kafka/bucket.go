@@ -183,7 +183,7 @@ func (b *bucket) sendBehind(ctx context.Context, by *transactor, before []store.
 func (b *bucket) commit(ctx context.Context, by *transactor, messages []store.Outgoing, known numbers) (refused []error, err error) {
 	for mishaps := 0; ; {
 		own := b.partOf(messages, known)
-		if by.rounds.join(ctx, own, by.run); own.unsure {
+		if by.rounds.join(ctx, own, len(messages), by.run); own.unsure {
 			b.unsure = &unsure{messages, own.numbers().Offset}
 			if own.committed, err = b.settle(ctx); err != nil {
 				return nil, err

@@ -7,12 +7,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/bell"
+	"github.com/oncebox/oncebox/store"
 )
 
 // rounds lets the pages that a relay hands out together leave together. One round is sent at a time, by one of its own callers.
 type rounds[T any] struct {
 	turn chan struct{} // held while a round is sent
+	// most is the size from which a round takes no further caller. In a backlog, some buckets then read while others are sent.
+	most int
 	// crowded means that the last round had several callers, or kept one waiting. turn guards it.
 	crowded bool
 
@@ -23,17 +25,20 @@ type rounds[T any] struct {
 type caller[T any] struct {
 	ctx  context.Context //nolint:containedctx // another goroutine works for it
 	item T
+	size int
 	done chan struct{}
 }
 
 // linger is how long a round waits for further callers, if there were several last time.
 const linger = time.Millisecond
 
-func newRounds[T any]() *rounds[T] { return &rounds[T]{turn: make(chan struct{}, 1)} }
+func newRounds[T any](most int) *rounds[T] {
+	return &rounds[T]{turn: make(chan struct{}, 1), most: most}
+}
 
 // join returns once send has had the item, or if ctx ends before that. The context of send ends with that of the last caller.
-func (r *rounds[T]) join(ctx context.Context, item T, send func(context.Context, []T)) {
-	own := &caller[T]{ctx, item, make(chan struct{})}
+func (r *rounds[T]) join(ctx context.Context, item T, size int, send func(context.Context, []T)) {
+	own := &caller[T]{ctx, item, size, make(chan struct{})}
 	r.mu.Lock()
 	r.waiting = append(r.waiting, own)
 	r.mu.Unlock()
@@ -45,8 +50,8 @@ func (r *rounds[T]) join(ctx context.Context, item T, send func(context.Context,
 		}
 	case r.turn <- struct{}{}:
 		defer func() { <-r.turn }()
-		if !bell.Closed(own.done) {
-			r.lead(ctx, send)
+		if r.leave(own) {
+			r.lead(own, send)
 		}
 	}
 }
@@ -62,13 +67,15 @@ func (r *rounds[T]) leave(own *caller[T]) bool {
 	return at >= 0
 }
 
-func (r *rounds[T]) lead(ctx context.Context, send func(context.Context, []T)) {
-	if r.crowded {
+func (r *rounds[T]) lead(first *caller[T], send func(context.Context, []T)) {
+	if r.crowded && first.size < r.most/store.Buckets {
 		time.Sleep(linger)
 	}
+	ctx, callers := first.ctx, []*caller[T]{first}
 	r.mu.Lock()
-	callers := r.waiting
-	r.waiting = nil
+	for size := first.size; size < r.most && len(r.waiting) > 0; r.waiting = r.waiting[1:] {
+		callers, size = append(callers, r.waiting[0]), size+r.waiting[0].size
+	}
 	r.mu.Unlock()
 	together, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()

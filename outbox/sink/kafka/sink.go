@@ -48,7 +48,7 @@ func New(config Config) (*Sink, error) {
 		return nil, fmt.Errorf("new Kafka sink: %w", err)
 	}
 	tried.client.Close()
-	return &Sink{forRelay: to, config: config, rounds: newRounds[*sending](), producers: make(map[place]*producer)}, nil
+	return &Sink{forRelay: to, config: config, rounds: newRounds[*sending](4000), producers: make(map[place]*producer)}, nil
 }
 
 // PageMessages returns 1000, more than the default, since each page costs a request per broker and a
@@ -59,7 +59,7 @@ func (s *Sink) PageMessages() int { return 1000 }
 func (s *Sink) Publish(ctx context.Context, page outbox.Page) []error {
 	own, at := &sending{messages: page.Messages}, ofRounds
 	if !s.isSuspect(own) {
-		s.rounds.join(ctx, own, func(ctx context.Context, pages []*sending) {
+		s.rounds.join(ctx, own, len(own.messages), func(ctx context.Context, pages []*sending) {
 			s.send(ctx, ofRounds, slices.DeleteFunc(pages, s.isSuspect))
 		})
 	}

@@ -48,7 +48,7 @@ type part struct {
 func (p *part) numbers() *kgo.Record { return &p.records[len(p.records)-1] }
 
 func (t *Transactional) newTransactor(isApart bool) *transactor {
-	return &transactor{sink: t, isApart: isApart, rounds: newRounds[*part](), id: t.config.newID()}
+	return &transactor{sink: t, isApart: isApart, rounds: newRounds[*part](4 * t.PageMessages()), id: t.config.newID()}
 }
 
 func (c Config) newID() string { return c.IDPrefix + "-relay-" + rand.Text() }
