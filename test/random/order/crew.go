@@ -145,7 +145,7 @@ func (c *crew) start(doomed bool) (*child.Process, error) {
 		command.Stderr = os.Stderr
 		return child.Start(command)
 	}
-	command := child.Self(context.Background(), child.JSON(relayVariable, job{c.bed.database.Service(), c.bed.Broker, c.bed.broker.server.Service}))
+	command := child.Self(context.Background(), child.JSON(relayVariable, job{c.bed.database.Service(), c.bed.Broker, c.bed.broker.server.Service, doomed}))
 	if doomed {
 		point := points[c.random.IntN(len(points))]
 		command.Env = append(command.Env, fmt.Sprintf("ONCEBOX_FAILPOINT=%s:%d", point, 1+c.random.IntN(mostHits)))

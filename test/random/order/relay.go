@@ -6,12 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"os"
+	"os/exec"
 	"os/signal"
 	"syscall"
 	"time"
 
 	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/outbox/sink/kafka"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/kit/brokers"
@@ -26,6 +29,18 @@ type job struct {
 	Database trouble.Login
 	Broker   string
 	At       brokers.Addresses
+	Doomed   bool
+}
+
+// dozing is a sink whose process now and then freezes past its lease, at the worst moment: it sends its page before any timer has fired.
+type dozing struct{ *kafka.Transactional }
+
+func (d dozing) Publish(ctx context.Context, page outbox.Page) []error {
+	if rand.IntN(500) == 0 {
+		ctx = context.WithoutCancel(ctx)
+		_ = exec.CommandContext(ctx, "sh", "-c", "kill -STOP $PPID; sleep 2.5; kill -CONT $PPID").Run() // otherwise it only goes on
+	}
+	return d.Transactional.Publish(ctx, page)
 }
 
 // relayMain is a relay process, and returns its exit status. It ends by SIGTERM, if it is not killed first.
@@ -66,6 +81,9 @@ func relay(ctx context.Context) error {
 		return err
 	}
 	defer closeSink()
+	if fenced, is := to.(*kafka.Transactional); is && told.Doomed {
+		to = dozing{fenced}
+	}
 	one, err := outbox.NewRelay(st, to, outbox.RelayConfig{
 		LeaseFor: time.Second, PageMessages: 50, PollMax: 50 * time.Millisecond,
 		OnEvent: func(_ context.Context, e outbox.Event) {
