@@ -93,7 +93,9 @@ func TestHoldKey_ARebuildPublishesNothingForADroppedLetterOfANewType(t *testing.
 		s = m.service()
 		for _, name := range []string{"ledger", "ledger-2"} {
 			oncebox.Handle(s, name, "accounts", func(context.Context, *memory.Tx, accountMoved) error { return nil })
-			oncebox.Handle(s, name, "accounts", func(ctx context.Context, _ *memory.Tx, e accountFrozen) error { return oncebox.Publish(ctx, "notices", e) })
+			oncebox.Handle(s, name, "accounts", func(ctx context.Context, _ *memory.Tx, e accountFrozen) error {
+				return oncebox.Publish(ctx, "notices", e)
+			})
 		}
 		oncebox.Handle(s, "notifying", "notices", func(_ context.Context, tx *memory.Tx, e accountFrozen) error { return tx.Append("notices", e.ID) })
 		s.Configure(func(c *oncebox.Settings) { c.Rebuilds = "ledger" }, "ledger-2")

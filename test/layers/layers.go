@@ -68,7 +68,7 @@ var layers = []*layer{
 		name: "brokers", servers: allBrokers + " sqs", programs: forBrokers,
 		packages: `consumer/kafka consumer/amqp consumer/sqlqueue consumer/redis outbox/sink/...
 			test/e2e test/e2e/redrive test/service test/service/pb test/service/guards test/service/lifecycle
-			test/faults/crash test/faults/surroundings/... test/random/order test/operations/logs
+			test/faults/crash test/faults/surroundings/... test/random/order/... test/operations/logs
 			test/libraries/databases/existing/...`,
 		subjects: `broker/... consumer/kafka consumer/nats consumer/amqp consumer/sqlqueue consumer/redis consumer/internal/subscription
 			consumer/sqs outbox/sink/...`,
@@ -149,7 +149,7 @@ var writtenFor = map[string]map[string]string{
 	"consumer/httpguard":    {"test/http/endpoints": "Test"},
 	"dedup/provider":        {"test/faults/crash": "TestPay_[^O]", "test/random/world": "TestWorld_", "test/random/histories/upgrades": "Test"},
 	ofStreams:               {"test/random/streams": "Test", "test/measure/growth": "TestPoll_"},
-	"outbox":                {"test/random/order": "Test", "test/random/streams": "Test", "test/e2e": "TestOutbox_ TestRelay_ TestJetStream_ TestSinks_ TestKafkaExactlyOnce_"},
+	"outbox":                {"test/random/order": "Test", "test/random/streams": "Test", "test/e2e": "TestOutbox_ TestRelay_ TestJetStream_ TestSinks_ TestKafkaSinks_ TestKafkaExactlyOnce_"},
 	"saga":                  {"test/faults/crash": "TestSaga_[^O]", "test/random/world": "TestWorld_", "test/random/histories/upgrades": "Test"},
 	"internal/sagas/...":    {"test/random/world": "Test", "test/service": "TestCommand_ TestCompensation_"},
 	"internal/restore/...":  {"test/random/world": "Test", "test/faults/surroundings": "TestSurroundings_ARestore", "test/service": "TestRestore_"},
