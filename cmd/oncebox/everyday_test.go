@@ -115,7 +115,7 @@ func TestEveryday_CommandsKnowTheService(t *testing.T) {
 	require.Regexp(t, `10 × address # is not valid\n.*\n  of type OrderPlaced\n`, out)
 
 	b.awaitSaying("", `^CLAIM.*\n(\S+ +shipping +invoices +Invoiced +1 .* in \d+m\w*\n){2}- +billing +orders +- +0 .* when its dead letter is redriven\n`+
-		`\nMESSAGES.*\n2 +shipping +- +1 +in \d+m\w* +the carrier has no tour to that place today\n1 +billing .*\n$`, "deferred", "list")
+		`\nMESSAGES.*\n2 +shipping +- +1 +in \d+m\w* +the carrier has no tour to that place today\n$`, "deferred", "list")
 	out, errOut = b.do(0, "deferred", "list", "--consumer", "shipping", "--limit", "1", "--json")
 	require.Contains(t, errOut, "there are more")
 	require.Equal(t, 1, strings.Count(out, `"type":"Invoiced"`), out)

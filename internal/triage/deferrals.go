@@ -139,6 +139,7 @@ func GroupLanes(lanes []store.DeferredLane) (all []LaneGroup) {
 			all[at].Messages++
 		}
 	}
+	all = slices.DeleteFunc(all, func(one LaneGroup) bool { return one.Messages == 0 })
 	slices.SortStableFunc(all, func(a, b LaneGroup) int { return cmp.Compare(b.Messages, a.Messages) })
 	return all
 }
