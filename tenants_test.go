@@ -224,7 +224,9 @@ func TestTenants_ThatAllFailSetOffTheBrakeOfAll(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		require.Contains(t, m.log.String(), feedback.BrakeOn)
-		require.Zero(t, m.tries("t99"))
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		require.LessOrEqual(t, len(m.tried), 32+16+11, "what sets the brake off, what runs beside that, and the probes")
 	})
 }
 

@@ -203,7 +203,8 @@ func (j *job[M]) settle(it *item[M], became Outcome, away time.Duration) bool {
 	defer l.mu.Unlock()
 	s.guarded = s.guarded || guarded
 	s.finish(it)
-	return !l.Output.takesSingly(l.Batch) || !j.slow || l.idle() <= 0 // else idle workers get the rest
+	// A deferred failure is acked too, so only the brake ends a job of failing messages. Idle workers get the rest of a slow one.
+	return !l.Output.takesSingly(l.Batch) || !l.brake.On() && (!j.slow || l.idle() <= 0)
 }
 
 // errAllFail is the cause in the log line of a brake.
