@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/tern/v2/migrate"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/contract/lenient"
@@ -31,14 +30,10 @@ func exec(t *testing.T, conn *pgx.Conn, sql string) {
 }
 
 // upTo makes the tables of an earlier release.
-func upTo(t *testing.T, conn *pgx.Conn, version int32) {
+func upTo(t *testing.T, conn *pgx.Conn, version int) {
 	t.Helper()
 	exec(t, conn, `CREATE SCHEMA oncebox`)
-	migrator, err := migrate.NewMigrator(t.Context(), conn, "oncebox.schema_version")
-	require.NoError(t, err)
-	migrator.Data["schema"] = "oncebox"
-	require.NoError(t, migrator.LoadMigrations(migrations.FS()))
-	require.NoError(t, migrator.MigrateTo(t.Context(), version))
+	pgtest.MigrateTo(t, conn, "oncebox", version)
 }
 
 func upToDate(t *testing.T, conn *pgx.Conn, is bool) {
@@ -89,7 +84,7 @@ func TestUp_SaysWhatItHasWaitedForInVain(t *testing.T) {
 // Debezium and others publish all tables. Postgres then refuses to change rows that have no key.
 func TestUp_RunsWhereAllTablesArePublished(t *testing.T) {
 	t.Parallel()
-	for _, before := range []int32{0, 4} {
+	for _, before := range []int{0, 4} {
 		t.Run(fmt.Sprint("from ", before), func(t *testing.T) {
 			t.Parallel()
 			conn := dial(t, pgtest.Empty(t))
@@ -131,7 +126,7 @@ func TestUpAndPrint_NoteWhoHasRunBeforeContracts(t *testing.T) {
 	var printed bytes.Buffer
 	require.NoError(t, migrations.Print(&printed, migrations.Options{}))
 	for name, c := range map[string]struct {
-		from    int32
+		from    int
 		printed bool
 		noted   []string
 	}{

@@ -7,13 +7,11 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/tern/v2/migrate"
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
-	"github.com/oncebox/oncebox/migrations"
 )
 
 // role makes one that can log in, and is gone when the test ends.
@@ -98,22 +96,9 @@ func TestMigrateGrants_AReaderMayRunEachCommandThatReads(t *testing.T) {
 	require.Greater(t, ran, 10)
 }
 
-// migrateTo makes the tables of an earlier release.
-func migrateTo(t *testing.T, db *pgtest.DB, version int32) {
-	t.Helper()
-	conn, err := pgx.Connect(t.Context(), db.DSN)
-	require.NoError(t, err)
-	defer conn.Close(t.Context())
-	earlier, err := migrate.NewMigrator(t.Context(), conn, pgx.Identifier{db.Schema, "schema_version"}.Sanitize())
-	require.NoError(t, err)
-	earlier.Data["schema"] = pgx.Identifier{db.Schema}.Sanitize()
-	require.NoError(t, earlier.LoadMigrations(migrations.FS()))
-	require.NoError(t, earlier.MigrateTo(t.Context(), version))
-}
-
 func TestMigrateUp_RolesHaveTheirRightsOnNewTables(t *testing.T) {
 	db := pgtest.Open(t)
-	migrateTo(t, db, 4)
+	pgtest.MigrateTo(t, db.Pool, db.Schema, 4)
 	t.Setenv(cli.DSNVariable, db.DSN)
 	service, reader, other := role(t, db, `Bill "the" Service`), role(t, db, "reader"), role(t, db, "other")
 	_, err := db.Pool.Exec(t.Context(), `GRANT USAGE ON SCHEMA `+pgx.Identifier{db.Schema}.Sanitize()+` TO `+pgx.Identifier{other}.Sanitize())

@@ -18,7 +18,7 @@ import (
 func TestMigrations_PassGrantsOnWithoutTheCommand(t *testing.T) {
 	t.Parallel()
 	ctx, db := t.Context(), pgtest.Open(t)
-	migrateTo(t, db, 5) // of the first release
+	pgtest.MigrateTo(t, db.Pool, db.Schema, 5) // of the first release
 	roles, onTables := make(map[store.Use]string), regexp.MustCompile(`^(GRANT .* ON TABLE )(.*)( TO .*)`)
 	for _, use := range []store.Use{store.UseService, store.UseRelay, store.UseSweeper, store.UseReader, store.UseOperator} {
 		roles[use] = role(t, db, string(use))

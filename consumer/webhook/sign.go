@@ -12,8 +12,6 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-
-	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 )
 
 // Each Sign here signs a request as its sender would, with the first secret. Only consumertest.Sign calls them.
@@ -35,18 +33,17 @@ func (s stripeSignature) Sign(r *Request) error {
 }
 
 func (s standardSignature) Sign(r *Request) error {
-	if len(s.verifiers) == 0 {
+	if len(s.secrets) == 0 {
 		return errors.Join(s.fault, errors.New("a public key can't sign: give the test a secret, whsec_…"))
 	}
-	id := standardHeader(r.Header).Get(standardwebhooks.HeaderWebhookID)
+	id := standardHeader(r.Header).Get(standardID)
 	if digest := sha256.Sum256(r.Body); id == "" {
 		id = "msg_" + hex.EncodeToString(digest[:16])
 	}
-	signature, err := s.verifiers[0].Sign(id, r.At, r.Body)
-	r.Header.Set(standardwebhooks.HeaderWebhookID, id)
-	r.Header.Set(standardwebhooks.HeaderWebhookTimestamp, strconv.FormatInt(r.At.Unix(), 10))
-	r.Header.Set(standardwebhooks.HeaderWebhookSignature, signature)
-	return err
+	r.Header.Set(standardID, id)
+	r.Header.Set(standardTime, strconv.FormatInt(r.At.Unix(), 10))
+	r.Header.Set(standardSigned, versionOne(s.secrets, id, r.At.Unix(), r.Body))
+	return nil
 }
 
 func (s hubSpotSignature) Sign(r *Request) error {

@@ -3,13 +3,14 @@ package webhook
 import (
 	"context"
 	"crypto/ed25519"
+	"crypto/hmac"
+	"crypto/sha256"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"net/http"
+	"strconv"
 	"strings"
-
-	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 )
 
 // StandardWebhooks returns a Sender for any service that follows the Standard Webhooks specification, including all
@@ -32,11 +33,14 @@ func StandardWebhooks(name string, secrets ...string) Sender {
 	}
 }
 
-// standardSignature has a verifier for each secret, and the public keys.
+// The headers of the specification.
+const standardID, standardTime, standardSigned = "webhook-id", "webhook-timestamp", "webhook-signature"
+
+// standardSignature has the decoded secrets, and the public keys.
 type standardSignature struct {
-	verifiers []*standardwebhooks.Webhook
-	keys      []ed25519.PublicKey
-	fault     error
+	secrets Secrets
+	keys    []ed25519.PublicKey
+	fault   error
 }
 
 func newStandardSignature(secrets Secrets) standardSignature {
@@ -68,26 +72,35 @@ func (s *standardSignature) add(secret string) error {
 	case strings.TrimPrefix(secret, "whsec_") == "":
 		return errors.New("is empty")
 	default:
-		one, err := standardwebhooks.NewWebhook(secret)
-		if err != nil {
+		key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(secret, "whsec_"))
+		if err != nil || len(key) == 0 {
 			return errors.New("is not in Base64")
 		}
-		s.verifiers = append(s.verifiers, one)
+		s.secrets = append(s.secrets, string(key))
 	}
 	return nil
 }
 
 func (s standardSignature) check() error { return s.fault }
 
-// Verify checks the timestamp itself, because the module can use only the process's clock.
+// versionOne returns the signature of version v1 by the first of the secrets.
+func versionOne(secrets Secrets, id string, at int64, body []byte) string {
+	return "v1," + base64.StdEncoding.EncodeToString(secrets.sign(sha256.New, fmt.Sprintf("%s.%d.%s", id, at, body)))
+}
+
+// Verify implements [Verifier].
 func (s standardSignature) Verify(_ context.Context, r *Request) error {
 	header := standardHeader(r.Header)
-	genuine := false
-	for _, one := range s.verifiers {
-		genuine = one.VerifyIgnoringTimestamp(r.Body, header) == nil || genuine
+	id, genuine := header.Get(standardID), false
+	at, _ := strconv.ParseInt(header.Get(standardTime), 10, 64) // isNow refuses what is no number
+	for i := range s.secrets {
+		want := []byte(versionOne(s.secrets[i:], id, at, r.Body))
+		for one := range strings.SplitSeq(header.Get(standardSigned), " ") {
+			genuine = id != "" && hmac.Equal([]byte(one), want) || genuine
+		}
 	}
 	genuine = genuine || s.signedByKey(header, r.Body)
-	if !genuine || !isNow(header.Get(standardwebhooks.HeaderWebhookTimestamp), r.At) {
+	if !genuine || !isNow(header.Get(standardTime), r.At) {
 		return ErrSignature
 	}
 	return nil
@@ -96,10 +109,10 @@ func (s standardSignature) Verify(_ context.Context, r *Request) error {
 // signaturesTried bounds the work that one request can cause. A sender sends one signature per key.
 const signaturesTried = 16
 
-// signedByKey checks signatures of version v1a, which the module does not know.
+// signedByKey checks signatures of version v1a.
 func (s standardSignature) signedByKey(header http.Header, body []byte) bool {
 	var signatures [][]byte
-	for one := range strings.FieldsSeq(header.Get(standardwebhooks.HeaderWebhookSignature)) {
+	for one := range strings.FieldsSeq(header.Get(standardSigned)) {
 		if encoded, is := strings.CutPrefix(one, "v1a,"); is && len(signatures) < signaturesTried {
 			signature, _ := base64.StdEncoding.DecodeString(encoded)
 			signatures = append(signatures, signature)
@@ -107,7 +120,7 @@ func (s standardSignature) signedByKey(header http.Header, body []byte) bool {
 	}
 	for _, key := range s.keys {
 		signed := fmt.Appendf(nil, "%s.%s.%s",
-			header.Get(standardwebhooks.HeaderWebhookID), header.Get(standardwebhooks.HeaderWebhookTimestamp), body)
+			header.Get(standardID), header.Get(standardTime), body)
 		for _, signature := range signatures {
 			if ed25519.Verify(key, signed, signature) {
 				return true
@@ -119,18 +132,18 @@ func (s standardSignature) signedByKey(header http.Header, body []byte) bool {
 
 // standardHeader returns the three standard headers, falling back to their svix- names.
 func standardHeader(received http.Header) http.Header {
-	if received.Get(standardwebhooks.HeaderWebhookID) != "" {
+	if received.Get(standardID) != "" {
 		return received
 	}
 	header := make(http.Header)
-	header.Set(standardwebhooks.HeaderWebhookID, received.Get("svix-id"))
-	header.Set(standardwebhooks.HeaderWebhookTimestamp, received.Get("svix-timestamp"))
-	header.Set(standardwebhooks.HeaderWebhookSignature, received.Get("svix-signature"))
+	header.Set(standardID, received.Get("svix-id"))
+	header.Set(standardTime, received.Get("svix-timestamp"))
+	header.Set(standardSigned, received.Get("svix-signature"))
 	return header
 }
 
 func readStandard(r *Request) ([]Event, error) {
 	kind, _ := Place{Field: "type"}.find(r) // advised, not required
-	id := standardHeader(r.Header).Get(standardwebhooks.HeaderWebhookID)
+	id := standardHeader(r.Header).Get(standardID)
 	return []Event{{ID: []string{id}, Type: kind, Payload: r.Body}}, nil
 }

@@ -15,7 +15,7 @@
 //	consumers.go retire.go                pauses and retirement
 //	claims.go versions.go sweep.go        forgetting
 //	restore.go distrust.go                restores; their sagas are in restoredsagas.go
-//	reconcile.go erase.go                 a provider's export, and a person's data
+//	reconcile.go erase.go                 a provider's export, and a person's data; packages compare and erasure carry these out
 //	looks.go                              actions that only read
 //
 // # Advice

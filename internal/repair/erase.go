@@ -1,12 +1,10 @@
 package repair
 
 import (
-	"cmp"
 	"context"
 	"strings"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/repair/erasure"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
@@ -16,10 +14,10 @@ const DefaultEraseWait = 10 * time.Second
 
 // Erase removes one person's data from all tables, and deletes all published messages. What keeps a duplicate from taking effect
 // stays, and so does unfinished work.
+//
+// Package erasure adds the person and carries it out, so that no service links that code.
 type Erase struct {
 	Order
-	// Person has the identifiers. Required.
-	Person *erasure.Person
 	// Drop also gives up the person's dead, deferred, parked and delayed messages.
 	Drop bool
 	// Include has the IDs of near or unsearched matches that are the person's.
@@ -33,24 +31,12 @@ func (a Erase) Arguments() []string {
 	return commandLine{"erase"}.on("--drop", a.Drop).text("--include", strings.Join(a.Include, ",")).duration("--wait", a.Wait)
 }
 
-// Plan only searches.
-func (a Erase) Plan(ctx context.Context, st *roles.Store) (*erasure.Result, error) {
-	return a.run(ctx, st, true)
-}
-
-// Do erases. With an error, the result is what was done before, or nil if the store lacks a role or the grants of an eraser.
-func (a Erase) Do(ctx context.Context, st *roles.Store) (*erasure.Result, error) {
-	if err := st.Check(ctx, store.UseEraser); err != nil {
-		return nil, err
+// Check refuses a store that lacks a role or, unless dry is set, the grants of an eraser.
+func (Erase) Check(ctx context.Context, st *roles.Store, dry bool) error {
+	if !dry {
+		if err := st.Check(ctx, store.UseEraser); err != nil {
+			return err
+		}
 	}
-	return a.run(ctx, st, false)
-}
-
-func (a Erase) run(ctx context.Context, st *roles.Store, dry bool) (*erasure.Result, error) {
-	if err := needRole(st.Erasing); err != nil {
-		return nil, err
-	}
-	return erasure.Run(ctx, st.Erasing, erasure.Order{
-		Who: a.Who, Why: a.Why, Dry: dry, Drop: a.Drop, Person: a.Person, Include: a.Include, Wait: cmp.Or(a.Wait, DefaultEraseWait),
-	})
+	return needRole(st.Erasing)
 }

@@ -14,7 +14,9 @@ import (
 	"github.com/oncebox/oncebox/consumer/consumertest"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/repair/erasure"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
@@ -102,7 +104,7 @@ func TestErase_ReachesEachKindOfContentAndSparesAClone(t *testing.T) {
 	person, err := erasure.NewPerson([]string{ada})
 	require.NoError(t, err)
 	erase := func(st *memory.Store) (kinds []string) {
-		result, err := erasure.Run(ctx, st, erasure.Order{Who: "bob", Why: "a request", Drop: true, Person: person})
+		result, err := erasure.Action{Erase: repair.Erase{Order: repair.Order{Who: "bob", Why: "a request"}, Drop: true, Wait: -1}, Person: person}.Do(ctx, roles.Of(st))
 		require.NoError(t, err)
 		for _, one := range result.Findings {
 			require.Equal(t, erasure.Erased, one.Outcome, one.Kind)

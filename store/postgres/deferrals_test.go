@@ -7,13 +7,11 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/tern/v2/migrate"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
-	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 )
@@ -242,19 +240,6 @@ func flowing(t *testing.T, st cast) {
 	}
 }
 
-// earlyMigrator migrates without passing any grants on by itself.
-func earlyMigrator(t *testing.T, db *pgtest.DB) *migrate.Migrator {
-	t.Helper()
-	conn, err := db.Pool.Acquire(t.Context())
-	require.NoError(t, err)
-	t.Cleanup(conn.Release)
-	migrator, err := migrate.NewMigrator(t.Context(), conn.Conn(), table(db, "schema_version"))
-	require.NoError(t, err)
-	migrator.Data["schema"] = pgx.Identifier{db.Schema}.Sanitize()
-	require.NoError(t, migrator.LoadMigrations(migrations.FS()))
-	return migrator
-}
-
 // admitAsOfSchema9 gives each role what was printed for it before migration 10.
 func (all troupe) admitAsOfSchema9(t *testing.T, db *pgtest.DB) {
 	t.Helper()
@@ -267,10 +252,9 @@ REVOKE SELECT ON oncebox.claim_audit FROM `+pgx.Identifier{all.roles[store.UseSe
 func TestGrants_RolesOfSchema9WorkBeforeAndAfterMigration10(t *testing.T) {
 	t.Parallel()
 	ctx, db := t.Context(), pgtest.Open(t)
-	migrator := earlyMigrator(t, db)
-	require.NoError(t, migrator.MigrateTo(ctx, 5))
+	pgtest.MigrateTo(t, db.Pool, db.Schema, 5)
 	require.Empty(t, deferralsOf(t, open(t, db)))
-	require.NoError(t, migrator.MigrateTo(ctx, 9))
+	pgtest.MigrateTo(t, db.Pool, db.Schema, 9)
 	all := newTroupe(t, db)
 	all.admitAsOfSchema9(t, db)
 	for _, role := range all.roles { // the doctor looks only at those
@@ -299,7 +283,7 @@ func TestGrants_RolesOfSchema9WorkBeforeAndAfterMigration10(t *testing.T) {
 	require.Empty(t, found)
 	require.False(t, forecastOfLetter(t, st.reader, buryFromNATS(t, st, "early", 1)).Direct)
 
-	require.NoError(t, migrator.MigrateTo(ctx, 10))
+	pgtest.MigrateTo(t, db.Pool, db.Schema, 10)
 	check()
 	flowing(t, st)
 	var may bool

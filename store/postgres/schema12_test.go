@@ -15,8 +15,7 @@ import (
 func TestGrants_RolesOfSchema11WorkBeforeAndAfterMigration12(t *testing.T) {
 	t.Parallel()
 	ctx, db := t.Context(), pgtest.Open(t)
-	migrator := earlyMigrator(t, db)
-	require.NoError(t, migrator.MigrateTo(ctx, 11))
+	pgtest.MigrateTo(t, db.Pool, db.Schema, 11)
 	all := newTroupe(t, db)
 	all.admit(t, db)
 	for _, use := range []store.Use{store.UseReader, store.UseOperator} { // as earlier releases have granted it
@@ -42,6 +41,6 @@ func TestGrants_RolesOfSchema11WorkBeforeAndAfterMigration12(t *testing.T) {
 	count, err := open(t, db).ResetVersions(ctx, store.VersionOrder{Consumer: "billing", All: true, Who: "ann", Why: "test"})
 	require.NoError(t, err)
 	require.EqualValues(t, 1, count)
-	require.NoError(t, migrator.MigrateTo(ctx, 12))
+	pgtest.MigrateTo(t, db.Pool, db.Schema, 12)
 	check(nil)
 }

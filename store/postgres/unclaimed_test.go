@@ -20,11 +20,11 @@ WHERE indrelid = $1::text::regclass`
 
 func TestDeferred_ALongLaneWithoutClaimsIsNeverReadAsAWhole(t *testing.T) {
 	t.Parallel()
-	for _, version := range []int32{11, 12} {
+	for _, version := range []int{11, 12} {
 		t.Run("Schema"+strconv.Itoa(int(version)), func(t *testing.T) {
 			t.Parallel()
 			ctx, db := t.Context(), pgtest.Open(t)
-			require.NoError(t, earlyMigrator(t, db).MigrateTo(ctx, version))
+			pgtest.MigrateTo(t, db.Pool, db.Schema, version)
 			config := db.Pool.Config()
 			config.MaxConns = 1 // whose statistics are read
 			pool, err := pgxpool.NewWithConfig(ctx, config)

@@ -39,7 +39,7 @@ It needs the grants for an eraser; --dry-run works with those of a reader.`
 
 // Command returns `oncebox erase`.
 func Command() *cobra.Command {
-	var action repair.Erase
+	var action erasure.Action
 	command := &cobra.Command{
 		Use: "erase [identifier...]", Short: "Erase one person's data, and list what remains", Long: help, Args: cobra.ArbitraryArgs,
 		Example: "  oncebox erase customer-4711 c4711@example.com --dry-run\n  oncebox erase --why 'request 2291' < identifiers.txt",

@@ -95,7 +95,9 @@ func Command() *cobra.Command {
 		if err := checkColumns(columns); err != nil {
 			return err
 		}
-		action := repair.Reconcile{Order: repair.Order{Who: o.Who, Why: o.Why}, Provider: provider, Finish: finish, IgnoreAmounts: ignoreAmounts, Release: release}
+		action := compare.Action{Reconcile: repair.Reconcile{
+			Order: repair.Order{Who: o.Who, Why: o.Why}, Provider: provider, Finish: finish, IgnoreAmounts: ignoreAmounts, Release: release,
+		}}
 		if flags.Changed("since") {
 			action.Since = since
 		}

@@ -51,7 +51,7 @@ type divergenceView struct {
 // report prints the result of a comparison.
 type report struct {
 	cli.Page
-	repair.Reconcile
+	compare.Action
 	compare.Result
 	view reconcileView
 }

@@ -136,7 +136,7 @@ var ErrTooManyExplained = errors.New("too many IDs are explained for the databas
 
 // keepFindings stores the records that are paid and not booked, and the explanations. It forgets what is no longer needed.
 func (r *reconciliation) keepFindings(ctx context.Context) error {
-	if !r.order.Finish || r.order.Dry {
+	if !r.order.Finish || r.dry {
 		return nil
 	}
 	explained := slices.Concat(slices.Collect(maps.Keys(r.order.Explained)), r.restored.paidByHand)

@@ -24,7 +24,7 @@ func (r *reconciliation) turnBackRefunded(ctx context.Context) error {
 			continue
 		}
 		turned := false
-		if !r.order.Dry {
+		if !r.dry {
 			err := saga.NewOperator(r.store.Sagas).Expecting(one.Version).TurnBack(ctx, one.ID, r.order.Who, r.order.Why)
 			if turned = err == nil; !turned && !errors.Is(err, saga.ErrCannotTurnBack) && !errors.Is(err, store.ErrSagaMoved) {
 				return err

@@ -193,7 +193,7 @@ func (r *reconciliation) decideHeld(ctx context.Context) error {
 				}
 			}
 		}
-		if verb == store.ResolveCompleted && !r.order.Dry && r.order.Explain != nil {
+		if verb == store.ResolveCompleted && !r.dry && r.order.Explain != nil {
 			if err := r.order.Explain(r.newlyExplained(one.differences)); err != nil {
 				return err
 			}
@@ -284,7 +284,7 @@ func (r *reconciliation) mayBeHidden(one *held, left unexplained) string {
 	switch {
 	case !slices.Contains(r.order.Release, one.Consumer.Name):
 		return fmt.Sprintf("--release does not name their consumer, %q", one.Consumer.Name)
-	case !r.order.HasSince, r.order.Finish && !r.restored.state.From.IsZero() && r.Since.After(r.restored.state.From):
+	case r.order.Since <= 0, r.order.Finish && !r.restored.state.From.IsZero() && r.Since.After(r.restored.state.From):
 		return "--since must say how far back the export reaches, which is to before the backup"
 	case !r.Sure || r.Until.Before(r.restored.until):
 		return "--until must say that the export reaches " + r.restored.until.Add(time.Second).Format(time.RFC3339)
@@ -319,7 +319,7 @@ func (u unexplained) String() string {
 // resolve lists the differences of a record, and applies a decision unless that is empty.
 func (r *reconciliation) resolve(ctx context.Context, one store.RecordState, verb store.Verb, differences []Difference) error {
 	resolved := false
-	if verb != "" && !r.order.Dry {
+	if verb != "" && !r.dry {
 		_, err := ending.Resolve(ctx, r.store, one, ending.Decision(one, verb, r.order.Who, r.order.Why))
 		if err != nil && !errors.Is(err, dedup.ErrLeaseLost) { // else it has changed meanwhile
 			return err

@@ -1,12 +1,14 @@
 package compare
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/text/plural"
 	"github.com/oncebox/oncebox/store"
@@ -15,16 +17,19 @@ import (
 // maxDivergences limits the findings listed per verdict, so that one verdict cannot crowd out another. All are counted.
 const maxDivergences = 10_000
 
-// Order says what [Run] may change. The action Reconcile describes its fields.
-type Order struct {
-	Who, Why    string
-	Dry, Finish bool
-	// HasSince means that the operator has said how far back the export reaches.
-	HasSince  bool
-	Release   []string
+// Action is a [repair.Reconcile] with the files that the operator has brought.
+type Action struct {
+	repair.Reconcile
+	// Export has the provider's rows, and serves one run at a time. Required.
+	Export *Export
+	// Saved is when the export was saved. Without Until, that bounds the end of its data.
+	Saved time.Time
+	// Explained are the IDs in the export that belong to no held record.
 	Explained map[string]bool
-	Explain   func(ids []string) error
-	Progress  func(compared int)
+	// Explain gets the IDs of a held record before that is completed, and keeps them for Explained of later runs. An error stops the run. Optional.
+	Explain func(ids []string) error
+	// Progress is called after every 100,000 records. Optional.
+	Progress func(compared int)
 }
 
 // Finding is a difference, and what became of it.
@@ -36,7 +41,7 @@ type Finding struct {
 	Resolved bool
 }
 
-// Result is what [Run] has found and done.
+// Result is what an [Action] has found and done.
 type Result struct {
 	Coverage
 	// Compared counts records. Matched counts the rows that belong to one of them, and Unknown the payments and refunds that don't.
@@ -60,7 +65,8 @@ type Result struct {
 type reconciliation struct {
 	Comparison
 	store    *roles.Store
-	order    Order
+	order    Action
+	dry      bool
 	result   Result
 	restored restoration
 	// unbooked are the records that are paid, and that can't be finished.
@@ -69,16 +75,32 @@ type reconciliation struct {
 	refunded []*held
 }
 
-// Run compares the records of a store, which needs the roles RecordLister and Resolver. An export serves one run at a time.
-// Only a dry run accepts payments without a status. What was changed before an error stays.
-func Run(ctx context.Context, st *roles.Store, comparison Comparison, order Order) (Result, error) {
-	r := reconciliation{Comparison: comparison, store: st, order: order, result: Result{Counts: make(map[Verdict]int)}}
-	if r.Export.Unsaid > 0 && !r.order.Dry {
+// Plan only compares.
+func (a Action) Plan(ctx context.Context, st *roles.Store) (Result, error) {
+	return a.run(ctx, st, true)
+}
+
+// Do compares, and applies what is proven. It refuses payments without a status, and what [repair.Reconcile.Check] refuses.
+// What was changed before an error stays.
+func (a Action) Do(ctx context.Context, st *roles.Store) (Result, error) {
+	return a.run(ctx, st, false)
+}
+
+func (a Action) run(ctx context.Context, st *roles.Store, dry bool) (Result, error) {
+	now, err := a.Check(ctx, st)
+	if err != nil {
+		return Result{}, err
+	}
+	r := reconciliation{store: st, order: a, dry: dry, result: Result{Counts: make(map[Verdict]int)}, Comparison: Comparison{
+		Export: a.Export, Provider: a.Provider, IgnoreAmounts: a.IgnoreAmounts,
+		Since: now.Add(-cmp.Or(a.Since, repair.DefaultReconcileSince)), Until: cmp.Or(a.Until, a.Saved, now), Sure: !a.Until.IsZero(),
+	}}
+	if r.Export.Unsaid > 0 && !r.dry {
 		return Result{}, fmt.Errorf("%s took effect: without took_effect or --status-column a declined payment would complete its order",
 			plural.Agreeing(r.Export.Unsaid, "row of the export does not say whether it", "rows of the export do not say whether they"))
 	}
 	r.Export.forgetComparison()
-	err := r.run(ctx)
+	err = r.run(ctx)
 	r.result.Coverage = r.Coverage
 	r.result.Matched, r.result.Unknown = r.Export.Matched()
 	return r.result, err

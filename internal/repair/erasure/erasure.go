@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -68,22 +70,20 @@ func (t *tally) join(other tally) {
 	}
 }
 
-// Order says what [Run] may change. The action Erase describes its fields.
-type Order struct {
-	Who, Why  string
-	Dry, Drop bool
-	Person    *Person
-	Include   []string
-	Wait      time.Duration
+// Action is a [repair.Erase] with the person.
+type Action struct {
+	repair.Erase
+	// Person has the identifiers. Required.
+	Person *Person
 }
 
-// Result is what [Run] has found and done.
+// Result is what an [Action] has found and done.
 type Result struct {
 	Counts   map[Outcome]int64
 	Findings []Finding
 	// Published counts the published messages that were deleted, of all people.
 	Published int64
-	// Included has the IDs of Order.Include that name something.
+	// Included has the IDs of Include that name something.
 	Included map[string]bool
 	// Restored is the store's [store.ErrRestored] if published messages stay until the outbox is reset.
 	Restored error
@@ -93,8 +93,9 @@ type Result struct {
 
 // erasure is one run under way.
 type erasure struct {
-	Order
+	Action
 	store store.Erasing
+	dry   bool
 
 	sagas    map[string]bool // that were erased, by ID
 	included map[string]bool
@@ -106,16 +107,29 @@ type erasure struct {
 // noteTimeout bounds the entry of an erasure that was interrupted.
 const noteTimeout = 10 * time.Second
 
-// Run erases a person, and records that in the audit trail. If the store fails, Run still records and returns what it has done so far.
-func Run(ctx context.Context, st store.Erasing, order Order) (*Result, error) {
-	order.Who, order.Why = order.Person.without(order.Who), order.Person.without(order.Why)
-	e := &erasure{Order: order, store: st}
+// Plan only searches.
+func (a Action) Plan(ctx context.Context, st *roles.Store) (*Result, error) {
+	return a.perform(ctx, st, true)
+}
+
+// Do erases the person, and records that in the audit trail. If the store fails, Do still records and returns what it has done so far.
+// The result is nil if [repair.Erase.Check] refuses.
+func (a Action) Do(ctx context.Context, st *roles.Store) (*Result, error) {
+	return a.perform(ctx, st, false)
+}
+
+func (a Action) perform(ctx context.Context, st *roles.Store, dry bool) (*Result, error) {
+	if err := a.Check(ctx, st, dry); err != nil {
+		return nil, err
+	}
+	a.Who, a.Why, a.Wait = a.Person.without(a.Who), a.Person.without(a.Why), cmp.Or(a.Wait, repair.DefaultEraseWait)
+	e := &erasure{Action: a, store: st.Erasing, dry: dry}
 	failed := e.run(ctx)
 	summary := fmt.Sprintf("%d erased, %d remaining, %d unsearched, %d near", e.counts[Erased], e.counts[Remains], e.counts[NotSearched], e.counts[NearMatch])
 	if failed != nil {
 		summary += ", interrupted"
 	}
-	if !e.Dry {
+	if !e.dry {
 		noting, cancel := context.WithTimeout(context.WithoutCancel(ctx), noteTimeout)
 		defer cancel()
 		failed = errors.Join(failed, e.store.NoteErasure(noting, e.Who, e.Why, summary))
@@ -135,7 +149,7 @@ func (e *erasure) run(ctx context.Context) error {
 	end := time.Now().Add(e.Wait)
 	for _, place := range places {
 		found, err := e.through(ctx, place)
-		for pause := firstPause; err == nil && found.published > 0 && !e.Dry && time.Now().Before(end); pause *= 2 {
+		for pause := firstPause; err == nil && found.published > 0 && !e.dry && time.Now().Before(end); pause *= 2 {
 			found, err = e.again(ctx, place, min(pause, time.Until(end)))
 		}
 		if e.join(found); err != nil {
@@ -161,7 +175,7 @@ func (e *erasure) again(ctx context.Context, place string, pause time.Duration) 
 
 // expire deletes all published messages that can go. Nothing needs them, so they are not searched.
 func (e *erasure) expire(ctx context.Context) error {
-	if e.Dry {
+	if e.dry {
 		return nil
 	}
 	done, err := e.store.Expire(ctx, store.ExpiryOrder{Part: store.SweepPublished})
@@ -226,7 +240,7 @@ func (e *erasure) verdicts(one store.Content) (verdict Verdict, fields []store.C
 // judge decides what to do with a piece. It keeps none of its content.
 func (e *erasure) judge(place string, one store.Content) (hit Finding, is bool) {
 	verdict, fields := e.verdicts(one)
-	if verdict == Absent || e.Dry && one.Stays == store.StaysPublished { // a run deletes those before it searches
+	if verdict == Absent || e.dry && one.Stays == store.StaysPublished { // a run deletes those before it searches
 		return hit, false
 	}
 	hit = Finding{Outcome: Remains, Kind: one.Kind, ID: one.ID, Stays: one.Stays, Cause: one.Unreadable}
@@ -269,7 +283,7 @@ func (e *erasure) settle(ctx context.Context, hit *Finding) error {
 	if hit.order == nil {
 		return nil
 	}
-	if !e.Dry {
+	if !e.dry {
 		done, err := e.store.Erase(ctx, *hit.order)
 		if !done {
 			hit.Outcome = Remains

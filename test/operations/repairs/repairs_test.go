@@ -64,7 +64,7 @@ func reconcile(t *testing.T, s *shop) {
 	s.bank.charge("stranger", "by telephone")
 	now, err := s.store.Clock.Now(t.Context())
 	require.NoError(t, err)
-	action := repair.Reconcile{Order: ann, Provider: provider.Adyen().Name, Export: s.bank.export(t), Since: time.Hour, Until: now, Release: []string{"paying"}}
+	action := compare.Action{Reconcile: repair.Reconcile{Order: ann, Provider: provider.Adyen().Name, Since: time.Hour, Until: now, Release: []string{"paying"}}, Export: s.bank.export(t)}
 	result, err := action.Plan(t.Context(), s.store)
 	require.NoError(t, err)
 	require.Equal(t, map[compare.Verdict]int{compare.Unrecorded: 1, compare.Held: 1}, result.Counts)
@@ -89,7 +89,7 @@ func erase(t *testing.T, s *shop) {
 	s.settle(4)
 	person, err := erasure.NewPerson([]string{"ana@example.com"})
 	require.NoError(t, err)
-	action := repair.Erase{Order: ann, Person: person}
+	action := erasure.Action{Erase: repair.Erase{Order: ann}, Person: person}
 	result, err := action.Do(t.Context(), s.store)
 	require.NoError(t, err)
 	require.Equal(t, map[erasure.Outcome]int64{erasure.Remains: 2}, result.Counts, "the dead letter, and the broker's row")

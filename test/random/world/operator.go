@@ -172,7 +172,7 @@ func (o operator) do(action repair.Action) {
 		a.Order = byAnn
 		_, err = a.Do(ctx, o.store)
 		defer o.afterRestore()
-	case repair.Erase:
+	case erasure.Action:
 		a.Order = byAnn
 		_, err = a.Do(ctx, o.store)
 	case repair.RunJob:
@@ -502,7 +502,7 @@ func (w *world) erase(s step) {
 	if s.Has("drop") {
 		w.noteErasure(one)
 	}
-	w.operatorAt(shop, nil).do(repair.Erase{Person: person, Drop: s.Has("drop")})
+	w.operatorAt(shop, nil).do(erasure.Action{Erase: repair.Erase{Drop: s.Has("drop")}, Person: person})
 }
 
 func (w *world) pause(s step) {

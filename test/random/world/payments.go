@@ -130,12 +130,12 @@ func (w *world) finishByHand(m movement) bool {
 // reconcileDaily applies the bank's statement. A cron job does that, and nobody reads its output.
 func (w *world) reconcileDaily(step) {
 	if db := w.homes["payments"]; !db.away && db.restoredFrom.IsZero() {
-		w.operatorAt(db, nil).reconcile(repair.Reconcile{})
+		w.operatorAt(db, nil).reconcile(compare.Action{})
 	}
 }
 
 // reconcile finishes what the whole statement proves, and reports whether that has resolved anything.
-func (o operator) reconcile(action repair.Reconcile) bool {
+func (o operator) reconcile(action compare.Action) bool {
 	statement := o.bank.statement()
 	export, err := compare.NewExport(context.Background(), func(add func(payments.Row) error) (_ payments.Summary, err error) {
 		for i, one := range statement {
@@ -170,7 +170,7 @@ func (w *world) bookMovement(one movement) {
 
 // reconcileRestore is step 3 of a restore. The operator explains the movements that no handler has made.
 func (o operator) reconcileRestore(backup time.Time) bool {
-	action := repair.Reconcile{Since: time.Since(backup) + time.Hour, Until: time.Now(), Explained: make(map[string]bool)}
+	action := compare.Action{Reconcile: repair.Reconcile{Since: time.Since(backup) + time.Hour, Until: time.Now()}, Explained: make(map[string]bool)}
 	for _, r := range o.readers(o.program) {
 		if r.service == "payments" {
 			action.Release = append(action.Release, r.name)

@@ -274,7 +274,7 @@ func TestRebuild_SendsNothingForADeferredMessageThatWasErased(t *testing.T) {
 	b.until("both are deferred", func() bool { return b.count(`SELECT count(*) FROM oncebox.inbox_deferred`) == 2 })
 	p.stop()
 
-	erase := repair.Erase{Order: repair.Order{Who: "ann", Why: "a request"}, Drop: true, Wait: -1}
+	erase := erasure.Action{Erase: repair.Erase{Order: repair.Order{Who: "ann", Why: "a request"}, Drop: true, Wait: -1}}
 	var err error
 	erase.Person, err = erasure.NewPerson([]string{`"Account":4711`})
 	require.NoError(t, err)
