@@ -21,8 +21,8 @@ import (
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/text/mistake"
-	"github.com/oncebox/oncebox/internal/traffic"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/metrics"
 	"github.com/oncebox/oncebox/outbox"
@@ -49,7 +49,7 @@ type monitor struct {
 	// expect makes the counters of consumers exist; nil without metrics.
 	expect func(consumers ...string)
 	// traffic counts for the console of any process, so it does not depend on the metrics.
-	traffic *traffic.Counter
+	traffic *servicestate.TrafficCounter
 
 	// The hooks of the metrics; nil without them.
 	consumer func(context.Context, consumer.Event)
@@ -62,7 +62,7 @@ type monitor struct {
 
 // newMonitor returns a monitor even with an error.
 func newMonitor(db database, config Config) (*monitor, error) {
-	m := &monitor{mux: http.NewServeMux(), roles: roles.Of(db.store), traffic: traffic.NewCounter()}
+	m := &monitor{mux: http.NewServeMux(), roles: roles.Of(db.store), traffic: servicestate.NewTrafficCounter()}
 	return m, errors.Join(mistake.Within("Registry", m.addMetrics(db, config)), m.addProbes(db, config), m.addConsole(db, config))
 }
 
@@ -72,12 +72,12 @@ func (m *monitor) ofConsumer(name string) func(context.Context, consumer.Event) 
 	return both(m.consumer, func(_ context.Context, event consumer.Event) {
 		switch event.Kind {
 		case consumer.EventClaimed, consumer.EventReconciled:
-			tally.Add(traffic.Counts{Handled: 1})
+			tally.Add(servicestate.Counts{Handled: 1})
 		case consumer.EventDuplicate:
-			tally.Add(traffic.Counts{Duplicates: 1})
+			tally.Add(servicestate.Counts{Duplicates: 1})
 		case consumer.EventFailed, consumer.EventDead, consumer.EventUnavailable, consumer.EventAbandoned, consumer.EventLeaseLost:
 			if event.Class != dedup.ClassCanceled { // its process is stopping
-				tally.Add(traffic.Counts{Failed: 1})
+				tally.Add(servicestate.Counts{Failed: 1})
 			}
 		default: // it waits, or is not meant to run
 		}
@@ -87,23 +87,23 @@ func (m *monitor) ofConsumer(name string) func(context.Context, consumer.Event) 
 // ofSagas is ofConsumer for all sagas.
 func (m *monitor) ofSagas() func(context.Context, saga.Event) {
 	return both(m.saga, func(_ context.Context, event saga.Event) {
-		counts := traffic.Counts{Handled: 1}
+		counts := servicestate.Counts{Handled: 1}
 		if event.What == "overdue" {
-			counts = traffic.Counts{Failed: 1}
+			counts = servicestate.Counts{Failed: 1}
 		}
-		m.traffic.Of(traffic.Saga + event.Saga).Add(counts)
+		m.traffic.Of(servicestate.TrafficSaga + event.Saga).Add(counts)
 	})
 }
 
 // ofRelay is ofConsumer for the relay.
 func (m *monitor) ofRelay() func(context.Context, outbox.Event) {
-	tally := m.traffic.Of(traffic.Outbox)
+	tally := m.traffic.Of(servicestate.TrafficOutbox)
 	return both(m.outbox, func(_ context.Context, event outbox.Event) {
 		switch event.Kind {
 		case outbox.EventPublished:
-			tally.Add(traffic.Counts{Handled: int64(event.Count)})
+			tally.Add(servicestate.Counts{Handled: int64(event.Count)})
 		case outbox.EventParked:
-			tally.Add(traffic.Counts{Failed: int64(event.Count)})
+			tally.Add(servicestate.Counts{Failed: int64(event.Count)})
 		default: // it is about no message, or about one that was parked before
 		}
 	})

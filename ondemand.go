@@ -18,7 +18,7 @@ import (
 	"github.com/oncebox/oncebox/internal/metered"
 	"github.com/oncebox/oncebox/internal/ondemand"
 	"github.com/oncebox/oncebox/internal/repair"
-	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
@@ -116,7 +116,7 @@ func (f *function) stopAfterRestore(ctx context.Context) {
 	}
 	ctx, cancel := shareOf(ctx, 0.25)
 	defer cancel()
-	if state, err := whole.Load(ctx, f.db.roles); err == nil && !state.Until.Equal(f.restored) {
+	if state, err := servicestate.LoadRestore(ctx, f.db.roles); err == nil && !state.Until.Equal(f.restored) {
 		f.running.Store(nil)
 		if r.disconnect(); r.router != nil {
 			_ = r.router.Close() // no handler runs
@@ -225,8 +225,8 @@ func (f *function) start(ctx context.Context) (*run, error) {
 	r := &run{core: f.core, source: f.broker}
 	err := r.start(ctx, ctx, nil)
 	if err == nil {
-		var state whole.State
-		state, err = whole.Load(ctx, f.db.roles)
+		var state servicestate.Restore
+		state, err = servicestate.LoadRestore(ctx, f.db.roles)
 		f.restored = state.Until
 	}
 	if err != nil {

@@ -7,8 +7,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/restore"
-	"github.com/oncebox/oncebox/internal/restore/backup"
-	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 )
 
@@ -26,12 +25,12 @@ func (r *run) noticeRestore(ctx context.Context) error {
 
 func (r *run) lookForSigns(ctx context.Context) {
 	now, err := r.db.store.Now(ctx)
-	var state whole.State
+	var state servicestate.Restore
 	if err == nil {
-		state, err = whole.Notice(ctx, r.db.roles, now, func(since time.Time) string { return r.readAhead(ctx, since) })
+		state, err = servicestate.NoticeRestore(ctx, r.db.roles, now, func(since time.Time) string { return r.readAhead(ctx, since) })
 	}
 	if state.Sign != "" && err == nil {
-		err = backup.Suspect(ctx, r.db.roles)
+		err = servicestate.SuspectBackup(ctx, r.db.roles)
 	}
 	if state.Sign != "" {
 		r.config.Logger.ErrorContext(ctx, "the database seems to have gone back, and no restore was begun: "+state.Outlook(), "sign", state.Sign,
@@ -46,8 +45,8 @@ const positionsWithin = 3 * time.Second
 
 // readAhead names a consumer that has acked a message after its last process has ended, as the database knows it.
 func (r *run) readAhead(ctx context.Context, restored time.Time) (sign string) {
-	positions, can := r.broker.(whole.Positioned)
-	if !can {
+	positions := r.can.Positioned
+	if positions == nil {
 		return ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, positionsWithin)
@@ -70,11 +69,11 @@ func (c *core) replaysAnswers(ctx context.Context) bool {
 	if r == nil || c.answerTopic() == "" {
 		return false
 	}
-	outside, is := r.broker.(whole.Positioned)
+	is := r.can.Positioned != nil
 	if is {
 		ctx, cancel := context.WithTimeout(ctx, positionsWithin)
 		defer cancel()
-		_, err := outside.Newest(ctx, c.answerTopic())
+		_, err := r.can.Positioned.Newest(ctx, c.answerTopic())
 		is = err == nil
 	}
 	return is

@@ -20,7 +20,6 @@ import (
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/payload"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -100,8 +99,8 @@ func (r *run) subscribe(ctx context.Context) error {
 		wrong[i] = mistake.Within(fmt.Sprintf("%s: topic %q", mistake.Consumer(one.of.name), one.of.topic), err)
 	}
 	err := errors.Join(wrong...)
-	if fed, is := r.broker.(feedback.Fed); is && err == nil {
-		fed.Subscribed()
+	if r.can.Fed != nil && err == nil {
+		r.can.Fed.Subscribed()
 	}
 	return err
 }
@@ -125,7 +124,7 @@ func (s subscription) Subscribe(ctx context.Context, topic string) (<-chan *mess
 	told.AtGap = func(ctx context.Context) bool { return s.in.contracts.LookAtGap(ctx, s.of.contract) }
 	if !told.Observes && !s.in.onDemand && !s.of.contract.BehindLoop {
 		told.CanUseStore, told.Logger = engine.CoreOf(s.by).CanUseStore, s.of.contract.Logger
-		if _, rewinds := s.in.broker.(whole.Positioned); rewinds {
+		if s.in.can.Positioned != nil {
 			told.Rewinding, told.HasMoved = s.of.contract.Rewinding, s.of.contract.HasMoved
 		}
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/sagas/handle"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/outbox"
@@ -194,7 +194,7 @@ func (c *core) deliverEvent(ctx context.Context, from handle.Source, event refle
 	case !errors.Is(err, store.ErrNoSaga):
 		return waitsIfEarly(err)
 	case c.mayStartLate():
-		return engine.Waits(errors.New("it has no instance, and a consumer that may start one is paused or behind"), standing.BusyEvery)
+		return engine.Waits(errors.New("it has no instance, and a consumer that may start one is paused or behind"), servicestate.BusyEvery)
 	}
 	return engine.Stray(err, c.retentionFor(from))
 }

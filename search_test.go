@@ -16,7 +16,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/traffic"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/internal/triage/search"
 	"github.com/oncebox/oncebox/store"
@@ -311,9 +311,9 @@ func TestRun_CountsForTheConsole(t *testing.T) {
 		oncebox.Handle(s, "announcing", "orders", func(ctx context.Context, _ *memory.Tx, one ordered) error { return oncebox.Publish(ctx, "news", one) })
 		m.sendRaw("orders", "ordered", `{"order":"1","cents":5}`, `{"order":"1","cents":5}`, `{"order":"2","cents":5}`, `{"order":"3","cents":0}`, `{`)
 		m.run(s, time.Minute)
-		counted, err := traffic.Load(t.Context(), roles.Of(m.store))
+		counted, err := servicestate.LoadTraffic(t.Context(), roles.Of(m.store))
 		require.NoError(t, err)
-		require.Equal(t, traffic.Counts{Handled: 2, Duplicates: 1, Failed: 2}, counted.HourOf("billing", time.Now()).Sum())
-		require.Equal(t, traffic.Counts{Handled: 3}, counted.HourOf(traffic.Outbox, time.Now()).Sum())
+		require.Equal(t, servicestate.Counts{Handled: 2, Duplicates: 1, Failed: 2}, counted.HourOf("billing", time.Now()).Sum())
+		require.Equal(t, servicestate.Counts{Handled: 3}, counted.HourOf(servicestate.TrafficOutbox, time.Now()).Sum())
 	})
 }

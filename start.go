@@ -11,8 +11,8 @@ import (
 
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/contract/deployment"
 	"github.com/oncebox/oncebox/internal/destination"
-	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/reach"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -32,7 +32,7 @@ func (r *run) start(ctx, reading context.Context, earlier error) error {
 		func() error { r.expectEvents(); return nil },
 		func() error { return r.noticeRestore(ctx) },
 		func() error { r.warnOfRenamedParts(ctx); return nil },
-		func() error { return r.placeConsumers(ctx) },
+		func() error { return r.contracts.Begin(ctx) },
 		func() error { return r.signContracts(ctx) },
 		func() error { r.lockOrder(); return nil },
 		func() error { return r.subscribe(reading) },
@@ -110,14 +110,6 @@ func (r *run) checkOutbox(ctx context.Context) error {
 		return err
 	}
 	return r.shareOutbox(ctx, false)
-}
-
-// placeConsumers applies start points and rebuilds. A function can't move a position at its broker.
-func (r *run) placeConsumers(ctx context.Context) error {
-	if r.onDemand {
-		return r.contracts.Begin(ctx, nil)
-	}
-	return r.contracts.Begin(ctx, r.broker)
 }
 
 // signContracts tells the other deployments of this one.
@@ -203,14 +195,17 @@ func (r *run) connect(ctx context.Context) error {
 		return errors.New("missing; see package broker. All services of a database share its outbox, so they need the same; one without handlers may set NoRelay instead")
 	}
 	connection, err := r.source.Connect(ctx, broker.Service{Pool: r.db.pool, Logger: r.config.Logger})
-	if err == nil {
-		r.broker = connection
-		_, r.contracts.OnQueues = connection.(destination.Queues)
-		for _, one := range r.wired {
-			_, one.contract.BehindLoop = connection.(feedback.Fed)
-		}
+	if err != nil {
+		return err
 	}
-	return err
+	r.broker, r.can = connection, deployment.AbilitiesOf(connection)
+	if r.contracts.Broker = r.can; r.onDemand { // a function can neither watch nor move a position at its broker
+		r.contracts.Broker = deployment.Abilities{Queues: r.can.Queues}
+	}
+	for _, one := range r.wired {
+		one.contract.BehindLoop = r.can.Fed != nil
+	}
+	return nil
 }
 
 // margin is how much longer claims are kept than their messages.
@@ -264,7 +259,7 @@ func (r *run) newRelay(ctx context.Context) error {
 	config.Logger, config.Tracer = cmp.Or(config.Logger, r.config.Logger), cmp.Or(config.Tracer, r.config.Tracer)
 	config.OnEvent = both(r.monitor.ofRelay(), config.OnEvent)
 	if r.relay, err = outbox.NewRelay(st, sink, config); err == nil && destination.Behind(sink).Name == nil {
-		destination.Behind(r.relay).Name = destination.Behind(r.broker).Name
+		destination.Behind(r.relay).Name = r.can.Destination.Name
 	}
 	return err
 }

@@ -19,9 +19,9 @@ import (
 	"github.com/oncebox/oncebox/consumer/consumertest"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
-	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/testing/extent"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store/memory"
@@ -298,7 +298,7 @@ func TestTenants_KeepTheirOrderThroughBrakesPausesAndARebuild(t *testing.T) {
 			if r.concurrency == 0 {
 				r.batch = 20 * random.IntN(2)
 			}
-			want, sent, pause := make(map[string]string), 0, lifecycle.Order{Consumer: "stock", Who: "ann", Why: "a test"}
+			want, sent, pause := make(map[string]string), 0, servicestate.PauseOrder{Consumer: "stock", Who: "ann", Why: "a test"}
 			r.run(r.service(), 10*time.Second)
 			for step := range 8 {
 				r.refusals.Store("a", []error{errRevoked, errRevoked, errRevoked, errOverQuota, nil}[random.IntN(5)])
@@ -315,12 +315,12 @@ func TestTenants_KeepTheirOrderThroughBrakesPausesAndARebuild(t *testing.T) {
 				}
 				if random.IntN(3) == 0 {
 					time.AfterFunc(time.Duration(random.IntN(2000))*time.Millisecond, func() {
-						_, err := lifecycle.Pause(t.Context(), roles.Of(r.store), pause)
+						_, err := servicestate.Pause(t.Context(), roles.Of(r.store), pause)
 						assert.NoError(t, err)
 					})
 				}
 				r.run(s, time.Duration(3+random.IntN(40))*time.Second)
-				_, err := lifecycle.Resume(t.Context(), roles.Of(r.store), pause)
+				_, err := servicestate.Resume(t.Context(), roles.Of(r.store), pause)
 				require.NoError(t, err)
 			}
 			r.refusals.Clear()

@@ -14,7 +14,7 @@ import (
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/sagas/handle"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
@@ -57,9 +57,9 @@ func (r *run) holdsFor(ctx context.Context, w *wired, wait handle.Wait) (held, k
 	case known && !finished:
 		r.contracts.Hold(ctx, w.name, wait, "")
 	case w.hasDeferredFor(ctx, wait): // in this order, since a message is deferred before its ack
-		r.contracts.Hold(ctx, w.name, wait, standing.InDeferral)
+		r.contracts.Hold(ctx, w.name, wait, servicestate.InDeferral)
 	case w.takes() == events && r.hasLetterFor(ctx, w, wait):
-		r.contracts.Hold(ctx, w.name, wait, standing.InLetter)
+		r.contracts.Hold(ctx, w.name, wait, servicestate.InLetter)
 	default:
 		return false, known
 	}
@@ -111,7 +111,7 @@ func (r *run) holdsForOthers(ctx context.Context, wait handle.Wait) (held, known
 	if topic == "" {
 		return false, false
 	}
-	facts, err := standing.Load(ctx, r.db.roles)
+	facts, err := servicestate.LoadStandings(ctx, r.db.roles)
 	if err != nil {
 		return true, true
 	}
@@ -130,7 +130,7 @@ func (r *run) holdsForOthers(ctx context.Context, wait handle.Wait) (held, known
 
 // describeForSagas tells a consumer's fact how sagas depend on it.
 func (r *run) describeForSagas(w *wired) {
-	w.contract.NoteSagas(func(s *standing.Sagas) {
+	w.contract.NoteSagas(func(s *servicestate.SagaLinks) {
 		s.Answers, s.Events, s.Commands = w.takes() == answers, w.takes() == events, w.receives
 	})
 	w.scope.feeds = r.feedsOf(w)
@@ -143,26 +143,26 @@ func (r *run) describeForSagas(w *wired) {
 	}
 	for _, one := range handle.LinksOf(runner).Deadlines {
 		if one.Topic == w.topic {
-			w.addStep(standing.Step{Saga: one.Saga, Name: one.Step, Timeout: one.Timeout})
+			w.addStep(servicestate.Step{Saga: one.Saga, Name: one.Step, Timeout: one.Timeout})
 		}
 	}
 }
 
 // noteStep learns from a command how long its saga waits.
 func (w *wired) noteStep(command *message.Message) {
-	step := standing.Step{Saga: command.Metadata[address.Saga], Name: address.StepOf(command.Metadata)}
+	step := servicestate.Step{Saga: command.Metadata[address.Saga], Name: address.StepOf(command.Metadata)}
 	step.Timeout, _ = time.ParseDuration(command.Metadata[address.Timeout]) // zero for none
 	if step.Timeout > 0 && address.IsName(step.Name) && len(step.Saga) <= dedup.MaxScopeBytes && headers.IsPlain(step.Saga) {
 		w.addStep(step)
 	}
 }
 
-func (w *wired) addStep(step standing.Step) {
-	w.noteSagas(func(s *standing.Sagas) { s.Steps = standing.With(s.Steps, step) })
+func (w *wired) addStep(step servicestate.Step) {
+	w.noteSagas(func(s *servicestate.SagaLinks) { s.Steps = servicestate.WithLink(s.Steps, step) })
 }
 
 // noteSagas stores at once what is new, since a pause or a crash may follow.
-func (w *wired) noteSagas(change func(*standing.Sagas)) {
+func (w *wired) noteSagas(change func(*servicestate.SagaLinks)) {
 	if r := w.scope.of.running.Load(); w.contract.NoteSagas(change) && r != nil {
 		r.contracts.LookSoon()
 	}
@@ -192,7 +192,7 @@ func (r *run) feedsOf(w *wired) *feeds {
 
 // note is for each message that the consumer publishes. One that names no type may be of any.
 func (f *feeds) note(published outbox.Message) {
-	feed := standing.Feed{Topic: published.Topic, Type: published.Headers[msgtype.NameMetadata]}
+	feed := servicestate.Feed{Topic: published.Topic, Type: published.Headers[msgtype.NameMetadata]}
 	for _, one := range f.waiting {
 		for _, awaited := range one.contract.Terms.Types {
 			feed.Awaited = feed.Awaited || one.topic == feed.Topic && (feed.Type == "" || slices.Contains(awaited.Names, feed.Type))
@@ -202,7 +202,7 @@ func (f *feeds) note(published outbox.Message) {
 		feed.Type = ""
 	}
 	if feed.Awaited || f.receives && feed.Type != "" {
-		f.of.noteSagas(func(s *standing.Sagas) { s.Feeds = standing.With(s.Feeds, feed) })
+		f.of.noteSagas(func(s *servicestate.SagaLinks) { s.Feeds = servicestate.WithLink(s.Feeds, feed) })
 	}
 }
 

@@ -13,6 +13,27 @@
 //
 // A program that reads its broker with a client of its own has package consumer/loop. Amazon SQS is in the module consumer/sqs.
 // There a topic is a queue, and has one consumer.
+//
+// # What a broker of your own lacks
+//
+// A [Connection] is enough for all guarantees about claims, dead letters, deferral and the outbox. The connections of this module
+// have further abilities, whose interfaces are internal. A service looks for them once, when it connects. A broker from outside
+// this module has none of them, and neither has package pubsub, nor a type of yours that wraps one of our connections.
+//
+//	ability              who has it                  without it
+//	tell the position    all but loop                consumers, stuck and the console show no unread messages; messages that
+//	                                                 the broker deletes unread are not reported; a saga's timeouts fire by the clock
+//	obey a pause         all                         oncebox consumers pause is refused
+//	keep a log           Kafka, NATS, Postgres       StartNow, StartAt and Rebuilds are refused; after a restore, you rewind
+//	                                                 the groups yourself
+//	keep positions       Kafka, NATS                 only the database can show that it has gone back, and no failover is
+//	outside the store                                checked for lost writes
+//	name itself          all                         a second service that would publish the same outbox to another broker
+//	                                                 is not refused
+//	refuse a message     RabbitMQ, Postgres, SQS     Publish accepts a message that the broker can't take, unless the sink
+//	                                                 knows that too; the relay parks it later
+//
+// To change what one of our brokers does, prefer its own options to a wrapper.
 package broker
 
 import (

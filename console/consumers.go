@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -58,8 +58,8 @@ func (v *visit) subscriber(l look, of flow) subscriber {
 	if signed == nil || v.roles.Lifecycle == nil {
 		return one
 	}
-	switch err := lifecycle.MayPause(signed, l.Now); {
-	case errors.Is(err, lifecycle.ErrDeaf):
+	switch err := servicestate.MayPause(signed, l.Now); {
+	case errors.Is(err, servicestate.ErrDeaf):
 		one.Refusal = err
 	case err == nil:
 		one.Offers = []offer{v.offer(offer{
@@ -91,7 +91,7 @@ func (v *visit) pauseOrResume(ctx context.Context) error {
 	if err := cmp.Or(v.need("pause"), f.err); err != nil {
 		return err
 	}
-	state, err := lifecycle.Read(ctx, v.roles.Lifecycle)
+	state, err := servicestate.ReadLifecycle(ctx, v.roles)
 	if err != nil {
 		return err
 	}
@@ -112,11 +112,11 @@ func (v *visit) pause(ctx context.Context, action repair.PauseConsumer) error {
 	if err != nil {
 		return err
 	}
-	signed, err := lifecycle.ContractOf(ctx, v.roles.Lifecycle, action.Consumer)
+	signed, err := servicestate.ContractOf(ctx, v.roles.Lifecycle, action.Consumer)
 	if err != nil {
 		return err
 	}
-	if err := lifecycle.MayPause(signed, whole.Now); err != nil {
+	if err := servicestate.MayPause(signed, whole.Now); err != nil {
 		return refusal{http.StatusConflict, "It can't be paused: " + err.Error() + "."}
 	}
 	return v.start(ctx, &run{Noun: "consumer", Done: "paused", Note: afterPause, action: Pause, total: 1, change: func(ctx context.Context, _ int) error {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/repair/census"
-	"github.com/oncebox/oncebox/internal/traffic"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -32,7 +32,7 @@ type pace struct{ Sign, Text, Detail string }
 const keepsUpWithin = time.Minute
 
 // flowsOf returns the consumers by name, without jobs, sagas and those that are retired.
-func flowsOf(f triage.Facts, contracts triage.Contracts, counted traffic.Record) (flows []flow) {
+func flowsOf(f triage.Facts, contracts triage.Contracts, counted servicestate.Traffic) (flows []flow) {
 	states, reports := make(map[string]store.ConsumerState), make(map[string][]store.Reported)
 	for name := range contracts {
 		states[name] = store.ConsumerState{Consumer: store.Consumer{Name: name}}
@@ -166,8 +166,8 @@ func waitingAt(f triage.Facts, state store.ConsumerState) (all []tab) {
 }
 
 // flowOfOutbox is the outbox as one more row among the consumers.
-func flowOfOutbox(state store.OutboxState, counted traffic.Record, now time.Time) flow {
-	one := flow{Name: "Outbox", Link: "outbox", Readers: plural(state.Relays, "relay") + " alive", Graph: graphOf(counted, traffic.Outbox, now, "published", "parked")}
+func flowOfOutbox(state store.OutboxState, counted servicestate.Traffic, now time.Time) flow {
+	one := flow{Name: "Outbox", Link: "outbox", Readers: plural(state.Relays, "relay") + " alive", Graph: graphOf(counted, servicestate.TrafficOutbox, now, "published", "parked")}
 	switch oldest := state.Oldest(); {
 	case oldest > 0 && state.Relays == 0:
 		one.Pace = pace{"warn", "No relay publishes it", "the oldest has waited " + triage.Age(oldest)}
@@ -212,10 +212,10 @@ type graph struct {
 const barWidth, aboveAxis, belowAxis = 4, 30, 10
 
 // graphOf takes the words for what is handled, and for what has failed.
-func graphOf(counted traffic.Record, name string, now time.Time, handled, failed string) graph {
+func graphOf(counted servicestate.Traffic, name string, now time.Time, handled, failed string) graph {
 	hour := counted.HourOf(name, now)
 	sum := hour.Sum()
-	g := graph{Rate: counted.HourOf(name, now.Add(-traffic.SavedWithin))[traffic.Minutes-2].Handled, Sums: []count{{int(sum.Handled), handled, "handled"}}}
+	g := graph{Rate: counted.HourOf(name, now.Add(-servicestate.SavedWithin))[servicestate.TrafficMinutes-2].Handled, Sums: []count{{int(sum.Handled), handled, "handled"}}}
 	if sum.Duplicates > 0 {
 		g.Sums = append(g.Sums, count{int(sum.Duplicates), "duplicate", "duplicates"})
 	}

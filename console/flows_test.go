@@ -11,7 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 	"github.com/oncebox/oncebox/internal/testing/openshop"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
@@ -33,11 +34,11 @@ func emptyDesk(t *testing.T) *desk {
 func TestFlows_KeepingUpIsSaidOnlyIfItIsKnown(t *testing.T) {
 	t.Parallel()
 	d, now := emptyDesk(t), time.Now()
-	reading := func(at time.Time, unread *int64, finished time.Time) standing.Fact {
-		return standing.Fact{At: at, Unread: unread, Finished: finished, Readers: []standing.Reader{{ID: "1", Host: "web-1", Seen: at}, {ID: "2", Host: "web-1", Seen: at}}}
+	reading := func(at time.Time, unread *int64, finished time.Time) servicestate.Standing {
+		return servicestate.Standing{At: at, Unread: unread, Finished: finished, Readers: []servicestate.Reader{{ID: "1", Host: "web-1", Seen: at}, {ID: "2", Host: "web-1", Seen: at}}}
 	}
 	soon := now.Add(time.Hour) // so that it stays current on a slow machine
-	facts := map[string]standing.Fact{
+	facts := map[string]servicestate.Standing{
 		"idle":    reading(soon, new(int64(0)), soon),
 		"behind":  reading(soon, new(int64(1200)), soon.Add(-5*time.Minute)),
 		"counted": reading(soon, new(int64(7)), time.Time{}),
@@ -46,7 +47,7 @@ func TestFlows_KeepingUpIsSaidOnlyIfItIsKnown(t *testing.T) {
 	}
 	for name, fact := range facts {
 		d.sign(name, true)
-		require.NoError(t, standing.Of(name).Save(t.Context(), d.store, fact, 0))
+		require.NoError(t, servicestate.StandingOf(name).Save(t.Context(), roles.Of(d.store), fact, 0))
 	}
 	router := store.Report{Process: [16]byte{1}, Consumer: store.Consumer{Name: "router", Retention: time.Hour}, Clock: now, Settings: store.Settings{Front: "messages"}}
 	require.NoError(t, d.store.ReportConsumer(t.Context(), router))
@@ -71,7 +72,7 @@ func TestFlows_TheFirstPageHasThoseThatDoNotKeepUp(t *testing.T) {
 	gone.Sign(contract.Terms{Topic: "orders"})
 	gone.Retired = time.Now()
 	require.NoError(t, d.store.SaveContract(t.Context(), store.Contract{Consumer: "a retired one", Revision: 1, Terms: gone.Encode(store.MaxContractBytes)}))
-	require.NoError(t, standing.Of("consumer-29").Save(t.Context(), d.store, standing.Fact{At: time.Now().Add(-time.Hour)}, 0))
+	require.NoError(t, servicestate.StandingOf("consumer-29").Save(t.Context(), roles.Of(d.store), servicestate.Standing{At: time.Now().Add(-time.Hour)}, 0))
 	first := d.get("")
 	require.Len(t, regexp.MustCompile(`<h3>consumer-`).FindAllString(first, -1), 12)
 	require.Regexp(t, "consumer-29 [^.]* No process reads it", text(first))

@@ -9,8 +9,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/standing"
-	"github.com/oncebox/oncebox/internal/traffic"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -30,7 +29,7 @@ type look struct {
 	pauses     triage.Pauses
 	reports    []store.Reported
 	counts     map[triage.Kind]int64
-	standings  standing.Facts
+	standings  servicestate.Standings
 	// mark is a digest of what needs attention. It does not include ages.
 	mark string
 }
@@ -80,7 +79,7 @@ func (l *look) complete(ctx context.Context, st *roles.Store, facts *triage.Fact
 	if l.contracts, err = triage.ContractsOf(ctx, st); err != nil {
 		return err
 	}
-	counted, err := traffic.Load(ctx, st)
+	counted, err := servicestate.LoadTraffic(ctx, st)
 	l.Flows, l.OutboxFlow = flowsOf(*facts, l.contracts, counted), flowOfOutbox(l.Outbox, counted, l.Now)
 	l.Jobs = triage.JobsOf(l.Now, l.reports)
 	return err

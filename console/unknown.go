@@ -7,8 +7,8 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
-	"github.com/oncebox/oncebox/internal/money/reconciled"
 	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
@@ -61,7 +61,7 @@ func (v *visit) unknown(ctx context.Context) error {
 	if body.Offers, err = v.offerToFinish(ctx, consumer, records); err != nil {
 		return err
 	}
-	found, err := reconciled.Load(ctx, v.roles)
+	found, err := servicestate.LoadReconciled(ctx, v.roles)
 	if err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func (v *visit) storyOf(ctx context.Context, id dedup.ClaimID) error {
 	}
 	if record := story.Record; record != nil {
 		if body.Consumer = record.Consumer.Name; record.Record.Unresolved(record.Now, 0) {
-			found, err := reconciled.Load(ctx, v.roles)
+			found, err := servicestate.LoadReconciled(ctx, v.roles)
 			if err != nil {
 				return err
 			}

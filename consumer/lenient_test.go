@@ -16,7 +16,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
-	"github.com/oncebox/oncebox/internal/contract/lenient"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -37,7 +37,7 @@ func setupCalling(t *testing.T, isLenient bool) *callingBed {
 		config.Recovery, config.Logger = consumer.SafeToRepeat(time.Hour), slog.New(slog.NewTextHandler(&b.log, nil))
 	})
 	if isLenient {
-		require.NoError(t, b.store.SaveContract(t.Context(), store.Contract{Consumer: "billing", Revision: 1, Terms: []byte(lenient.Terms)}))
+		require.NoError(t, b.store.SaveContract(t.Context(), store.Contract{Consumer: "billing", Revision: 1, Terms: []byte(servicestate.LenientTerms)}))
 	}
 	return b
 }

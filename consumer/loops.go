@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/contract/note"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -68,7 +68,7 @@ func (c *core) warnOfChanges(ctx context.Context, topic string) error {
 	name, now := c.config.Name, contract.Way{Key: contract.KeyText(ownKey(c.config.Key)), Leased: c.leased}
 	rows, unkept := c.roles.Contracts.Contracts(ctx)
 	reports, unreported := c.roles.ReportFinder.FindReports(ctx, "", store.ReportsDistinct)
-	if err := errors.Join(note.UnlessUnprepared(unkept), note.UnlessUnprepared(unreported)); err != nil {
+	if err := errors.Join(servicestate.UnlessUnprepared(unkept), servicestate.UnlessUnprepared(unreported)); err != nil {
 		return err
 	}
 	was, read := earlier(rows, slices.DeleteFunc(reports, c.shared.HasSent), name, topic)
@@ -93,12 +93,12 @@ func (c *core) warnOfChanges(ctx context.Context, topic string) error {
 	}
 	at, err := c.roles.Clock.Now(ctx)
 	if err == nil && unkept == nil {
-		_, _, err = note.Name[contract.Loop](note.Loop+name).Change(ctx, c.roles.Contracts, func(l *contract.Loop) error {
+		_, _, err = servicestate.Record[contract.Loop](servicestate.NameLoop+name).Change(ctx, c.roles, func(l *contract.Loop) error {
 			l.Start(topic, now, at)
 			return nil
 		})
 	}
-	return note.UnlessUnprepared(err)
+	return servicestate.UnlessUnprepared(err)
 }
 
 // earlier returns how a consumer has last read a topic, or nil, and the topics of all consumers that enforce. Reports stand in for what
@@ -106,13 +106,13 @@ func (c *core) warnOfChanges(ctx context.Context, topic string) error {
 func earlier(rows []store.Contract, reports []store.Reported, name, topic string) (was *contract.Way, read map[string][]string) {
 	read = make(map[string][]string)
 	for _, row := range rows {
-		if of, is := strings.CutPrefix(row.Consumer, note.Loop); is {
-			loop, _, _ := note.Name[contract.Loop](row.Consumer).Find(rows) // a damaged record shows nothing
+		if of, is := strings.CutPrefix(row.Consumer, servicestate.NameLoop); is {
+			loop, _, _ := servicestate.Record[contract.Loop](row.Consumer).Find(rows) // a damaged record shows nothing
 			read[of] = slices.Collect(maps.Keys(loop.Topics))
 		}
 	}
-	loop, _, _ := note.Name[contract.Loop](note.Loop + name).Find(rows)
-	signed, _, _ := note.Name[contract.Contract](name).Find(rows)
+	loop, _, _ := servicestate.Record[contract.Loop](servicestate.NameLoop + name).Find(rows)
+	signed, _, _ := servicestate.Record[contract.Contract](name).Find(rows)
 	if way, _ := signed.LastWay(loop, topic); way.Key != "" {
 		was = &way
 	}

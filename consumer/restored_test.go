@@ -14,7 +14,8 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
-	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 )
@@ -119,8 +120,8 @@ func TestRestore_FindingNothingDoesNotCountIfTheProviderKnowsTheKey(t *testing.T
 func TestRestore_CoversAConsumerThatTheBackupLacks(t *testing.T) {
 	t.Parallel()
 	b := setupLeased(t, func(config *consumer.LeasedConfig) { config.Recovery = consumer.SafeToRepeat(time.Hour) })
-	require.NoError(t, whole.Declare(t.Context(), b.store, time.Now().Add(-time.Hour), false))
-	require.NoError(t, whole.Declare(t.Context(), b.store, time.Now().Add(-3*time.Hour), false), "an earlier time changes nothing")
+	require.NoError(t, servicestate.DeclareRestore(t.Context(), roles.Of(b.store), time.Now().Add(-time.Hour), false))
+	require.NoError(t, servicestate.DeclareRestore(t.Context(), roles.Of(b.store), time.Now().Add(-3*time.Hour), false), "an earlier time changes nothing")
 	for id, age := range map[string]time.Duration{"lost": 2 * time.Hour, "new": time.Minute} {
 		msg := order(id)
 		consumer.WithStamp(msg, time.Now().Add(-age), "kafka")
@@ -139,7 +140,7 @@ func TestRestore_SaysThatAMessageIsOlderThanItsRetention(t *testing.T) {
 	t.Parallel()
 	for age, swept := range map[time.Duration]bool{time.Minute: false, 400 * 24 * time.Hour: true} {
 		b := setupLeased(t, nil)
-		require.NoError(t, whole.Declare(t.Context(), b.store, time.Now(), false))
+		require.NoError(t, servicestate.DeclareRestore(t.Context(), roles.Of(b.store), time.Now(), false))
 		msg := order("1")
 		consumer.WithStamp(msg, time.Now().Add(-age), "kafka")
 		_, err := b.Middleware(b.charge)(msg)
@@ -152,7 +153,7 @@ func TestRestore_ARepeatThatHadNoEffectYetIsNotHeldAgain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setupLeased(t, nil)
-		require.NoError(t, whole.Begin(t.Context(), b.store, time.Now().Add(-time.Hour), time.Now()))
+		require.NoError(t, servicestate.BeginRestore(t.Context(), roles.Of(b.store), time.Now().Add(-time.Hour), time.Now()))
 		require.ErrorIs(t, b.request("refund", nil), consumer.ErrUnresolved)
 		held, err := b.store.Unresolved(t.Context(), "billing", 0, 0, 10)
 		require.NoError(t, err)

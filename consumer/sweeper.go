@@ -13,11 +13,10 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"github.com/oncebox/oncebox/internal/deadline"
-	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/restore/age"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -92,7 +91,7 @@ type Sweeper struct {
 	clock    steadyClock
 	rows     int // of the next piece
 	failures int // in a row
-	restores whole.Watch
+	restores servicestate.RestoreWatch
 }
 
 // checkTimeout bounds the check of the store at the start.
@@ -267,7 +266,7 @@ func (s *Sweeper) piece(ctx context.Context, part store.SweepPart) (store.Swept,
 		done, err := s.roles.Expiring.Expire(ctx, order)
 		return done.Swept, err
 	}
-	state, err := lifecycle.Load(ctx, s.roles)
+	state, err := servicestate.LoadLifecycle(ctx, s.roles)
 	if err != nil {
 		return store.Swept{}, err
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -99,7 +99,7 @@ func poolerPrepares(f Facts, find finder) {
 }
 
 // partitionsOf returns how many partitions of Kafka a process of a consumer reads, or 0 if that is not known.
-func partitionsOf(report store.Reported, fact standing.Fact) int {
+func partitionsOf(report store.Reported, fact servicestate.Standing) int {
 	if report.Settings.Broker != "kafka" || fact.Members == nil || *fact.Members == 0 {
 		return 0
 	}

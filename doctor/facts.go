@@ -3,7 +3,7 @@ package doctor
 import (
 	"time"
 
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store"
@@ -43,7 +43,7 @@ type Facts struct {
 
 	lateEffects []triage.Need
 	pauses      triage.Pauses
-	standings   standing.Facts
+	standings   servicestate.Standings
 
 	leftOut  []leftOut
 	noServer bool // they are from GatherStore

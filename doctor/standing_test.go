@@ -6,7 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -15,7 +16,7 @@ func TestDoctor_FindsABrokerThatCanDropAMessage(t *testing.T) {
 	b := setup(t)
 	b.report("billing", nil)
 	b.sweep()
-	require.NoError(t, standing.Of("billing").Save(t.Context(), b.st, standing.Fact{At: time.Now(), Risks: []string{"its queue has a limit"}}, 0))
+	require.NoError(t, servicestate.StandingOf("billing").Save(t.Context(), roles.Of(b.st), servicestate.Standing{At: time.Now(), Risks: []string{"its queue has a limit"}}, 0))
 	b.finds("broker-can-lose", "billing")
 }
 
@@ -25,12 +26,12 @@ func TestDoctor_ComparesThePoolWithThePartitionsOfAProcess(t *testing.T) {
 		b := setup(t)
 		b.report("billing", func(r *store.Report) { r.Settings.Concurrency = 0 })
 		b.sweep()
-		fact := standing.Fact{At: time.Now(), Members: &members}
+		fact := servicestate.Standing{At: time.Now(), Members: &members}
 		fact.Mark.Next = make(map[int32]int64)
 		for partition := range int32(33) {
 			fact.Mark.Next[partition] = 0
 		}
-		require.NoError(t, standing.Of("billing").Save(t.Context(), b.st, fact, 0))
+		require.NoError(t, servicestate.StandingOf("billing").Save(t.Context(), roles.Of(b.st), fact, 0))
 		if isShort {
 			b.finds("pool-below-concurrency", "billing")
 		} else {

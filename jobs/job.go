@@ -9,8 +9,8 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/engine"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/store"
 )
@@ -33,7 +33,7 @@ type Job struct {
 	writes *consumer.Consumer
 	pace   pace
 	// restores holds all runs while a restore is open.
-	restores whole.Watch
+	restores servicestate.RestoreWatch
 	// wall is this machine's clock. It is used only in reports.
 	wall func() time.Time
 }

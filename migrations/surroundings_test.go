@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/contract/lenient"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/migrations"
 )
@@ -130,8 +130,8 @@ func TestUpAndPrint_NoteWhoHasRunBeforeContracts(t *testing.T) {
 		printed bool
 		noted   []string
 	}{
-		"Up from 11":    {11, false, []string{"checkout " + lenient.Terms}},
-		"Print from 11": {11, true, []string{"checkout " + lenient.Terms}},
+		"Up from 11":    {11, false, []string{"checkout " + servicestate.LenientTerms}},
+		"Print from 11": {11, true, []string{"checkout " + servicestate.LenientTerms}},
 		"Up from 12":    {12, false, []string{}},
 	} {
 		conn := dial(t, pgtest.Empty(t))

@@ -16,8 +16,8 @@ import (
 	"github.com/oncebox/oncebox/internal/destination"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/metered"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -142,7 +142,7 @@ type Relay struct {
 	config  RelayConfig
 	panics  logs.Tally // of its hook
 
-	restores       whole.Watch
+	restores       servicestate.RestoreWatch
 	warnedOfGrants atomic.Bool
 	warnedOfCopies atomic.Bool
 }

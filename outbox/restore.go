@@ -8,7 +8,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/restore"
-	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -27,7 +27,7 @@ func (r *Relay) dated(ctx context.Context, messages []store.Outgoing) ([]store.O
 		return messages, err
 	}
 	if state.Open && slices.ContainsFunc(messages, func(one store.Outgoing) bool { return restore.DateOf(one.Headers).IsZero() }) {
-		if state, err = whole.Load(ctx, r.roles); err != nil { // their handler may have seen the end before this relay
+		if state, err = servicestate.LoadRestore(ctx, r.roles); err != nil { // their handler may have seen the end before this relay
 			return messages, err
 		}
 	}

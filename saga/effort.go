@@ -11,7 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/failpoint"
-	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -77,7 +77,7 @@ func (r *Runner) work(ctx context.Context, taken atHand) {
 	case taken.Awaiting && untouched:
 		e.timeOut(ctx)
 	case !taken.Awaiting && taken.Attempts > 0 && e.awaitsReplay(ctx):
-		e.postpone(ctx, whole.Pause)
+		e.postpone(ctx, servicestate.RestorePause)
 	case !taken.Awaiting:
 		e.goOn(ctx)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup/provider"
-	"github.com/oncebox/oncebox/internal/contract/lenient"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -35,7 +35,7 @@ func (h history) derive(t *testing.T) (got derived, logged lines) {
 	for _, name := range []string{"checkout", "receiver"} {
 		terms := `{}`
 		if name == h.lenient {
-			terms = lenient.Terms
+			terms = servicestate.LenientTerms
 		}
 		require.NoError(t, b.store.SaveContract(t.Context(), store.Contract{Consumer: name, Revision: 1, Terms: []byte(terms)}))
 	}

@@ -11,10 +11,10 @@ import (
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/internal/restore/age"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/sagas/handle"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	reasons "github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 )
@@ -259,5 +259,5 @@ func (l lostRun) hasUndone(step string) bool {
 
 // comesEarly is the error of an answer that a service keeps until its instance has caught up. On a router it becomes a dead letter.
 func comesEarly(since time.Time) error {
-	return fmt.Errorf("%w\n%w", ErrNotAwaited, &handle.EarlyError{After: min(max(time.Since(since)/4, shortestWait), whole.LongestEarlyPause)})
+	return fmt.Errorf("%w\n%w", ErrNotAwaited, &handle.EarlyError{After: min(max(time.Since(since)/4, shortestWait), servicestate.LongestEarlyPause)})
 }

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/contract/lenient"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/headers/carry"
 	"github.com/oncebox/oncebox/internal/restore"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -50,7 +50,7 @@ func resume(ctx context.Context, found store.Saga) context.Context {
 // past is what a runner knows of the history of one saga.
 type past struct {
 	cutoff  restore.Cutoff
-	lenient lenient.Fact
+	lenient servicestate.Leniency
 	warned  atomic.Bool // that it is lenient
 }
 

@@ -13,10 +13,11 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/restore"
-	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/sagas/handle"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -115,7 +116,7 @@ func TestRestore_AnInstanceDoesNotEndPastWhatItsLostRunMayHaveDone(t *testing.T)
 func TestRestore_CoversASagaAndItsPerformerThatTheBackupLacks(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
-	require.NoError(t, whole.Declare(t.Context(), b.store, time.Now().Add(time.Hour), false))
+	require.NoError(t, servicestate.DeclareRestore(t.Context(), roles.Of(b.store), time.Now().Add(time.Hour), false))
 	checkout := b.saga(saga.Definition[order]{Name: "checkout", Steps: []saga.Step[order]{
 		{Name: "charge", Do: saga.Leased(b.payments(consumer.SafeToRepeat(time.Hour)), b.note("charge"))},
 	}})
@@ -129,7 +130,7 @@ func TestRestore_CoversASagaAndItsPerformerThatTheBackupLacks(t *testing.T) {
 func TestRestore_AnInstanceWithOnlyLocalStepsAheadIsParkedBeforeItTurnsBack(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
-	require.NoError(t, whole.Declare(t.Context(), b.store, time.Now().Add(time.Hour), false))
+	require.NoError(t, servicestate.DeclareRestore(t.Context(), roles.Of(b.store), time.Now().Add(time.Hour), false))
 	checkout := b.saga(b.threeSteps())
 	b.fail("charge", dedup.Permanent(errors.New("the wallet is empty")))
 	b.start(checkout)
@@ -143,7 +144,7 @@ func TestRestore_AnInstanceWhoseTimerFiresBeforeTheReplayStillTakesItsAnswer(t *
 	t.Parallel()
 	b := newBed(t)
 	services, checkout := b.services(), b.saga(b.commandingSteps(time.Millisecond))
-	require.NoError(t, whole.Declare(t.Context(), b.store, time.Now().Add(time.Hour), false))
+	require.NoError(t, servicestate.DeclareRestore(t.Context(), roles.Of(b.store), time.Now().Add(time.Hour), false))
 	b.start(checkout)
 	asked := b.end(checkout, "lost")
 	require.NoError(t, b.desk(checkout).Retry(t.Context(), asked.ID, "ann", "it has not been sent"))
@@ -171,7 +172,7 @@ func lostCommands(t *testing.T) (reserve, release *message.Message) {
 // startedAgain returns the services of an instance that has started again in a restore, and is parked before its command.
 func startedAgain(t *testing.T) (*services, *saga.Saga[order]) {
 	b := newBed(t)
-	require.NoError(t, whole.Declare(t.Context(), b.store, time.Now(), true))
+	require.NoError(t, servicestate.DeclareRestore(t.Context(), roles.Of(b.store), time.Now(), true))
 	services, checkout := b.services(), b.saga(b.commandingSteps(time.Hour))
 	services.answersTo(checkout)
 	b.start(checkout)
@@ -226,7 +227,7 @@ func TestRestore_AnAnswerWaitsForItsInstanceBeforeAnyStepHasRun(t *testing.T) {
 	t.Parallel()
 	reserve, _ := lostCommands(t)
 	b := newBed(t)
-	require.NoError(t, whole.Declare(t.Context(), b.store, time.Now(), true))
+	require.NoError(t, servicestate.DeclareRestore(t.Context(), roles.Of(b.store), time.Now(), true))
 	runner := b.desk(b.saga(b.commandingSteps(time.Hour)))
 	b.startRunner(runner)
 	require.Eventually(t, func() bool {

@@ -9,10 +9,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/internal/deadline"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/handle"
 	"github.com/oncebox/oncebox/internal/sagas/idle"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -30,7 +30,7 @@ type Runner struct {
 	pasts   map[string]*past // by saga
 	sources map[handle.Source]*definition
 
-	restores whole.Watch
+	restores servicestate.RestoreWatch
 }
 
 // forService is an alias, so that embedding it adds no exported field.

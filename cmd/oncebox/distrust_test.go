@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -32,7 +32,7 @@ func TestDistrust_AllLeavesOutTransactionalConsumers(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, until.After(time.Now()), name)
 	}
-	state, err := whole.Load(t.Context(), roles.Of(b.Store))
+	state, err := servicestate.LoadRestore(t.Context(), roles.Of(b.Store))
 	require.NoError(t, err)
 	require.True(t, state.Until.After(time.Now()) && !state.Open, "for those that the backup lacks")
 }
@@ -63,7 +63,7 @@ func TestRestore_IsOpenFromItsBeginToItsEnd(t *testing.T) {
 	require.Contains(t, out, "1 delayed message is held")
 
 	b.do(0, "restore", "end", "--why", "replayed")
-	state, err := whole.Load(t.Context(), roles.Of(b.Store))
+	state, err := servicestate.LoadRestore(t.Context(), roles.Of(b.Store))
 	require.NoError(t, err)
 	require.False(t, state.Open)
 	outbox, err := b.State(t.Context())

@@ -11,8 +11,8 @@ import (
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/horizon"
-	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/testing/brokenshop"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
@@ -31,7 +31,7 @@ func (b *bed) causesInPauses() []cause {
 	return []cause{
 		{triage.Paused, func() {
 			b.signLeased("billing", true)
-			_, err := lifecycle.Pause(b.t.Context(), roles.Of(b.Store), lifecycle.Order{Consumer: "billing", Who: "ann", Why: "rates", Now: time.Now().Add(-time.Hour)})
+			_, err := servicestate.Pause(b.t.Context(), roles.Of(b.Store), servicestate.PauseOrder{Consumer: "billing", Who: "ann", Why: "rates", Now: time.Now().Add(-time.Hour)})
 			require.NoError(b.t, err)
 		}, nil},
 		{triage.PauseDrops, func() { b.report("billing", time.Now().Add(-90*time.Minute), store.Settings{}) }, nil},

@@ -8,16 +8,17 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/horizon"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
 // look stores what the broker has told a process of a consumer.
 func (b *bed) look(consumer string, at time.Time, said horizon.Standing) {
 	b.t.Helper()
-	_, _, err := standing.Of(consumer).Change(b.t.Context(), b.Store, func(f *standing.Fact) error {
-		f.Enter(standing.Look{Standing: said, At: at})
-		f.SetReader(standing.Reader{ID: "1", Host: "pod-1"}, true)
+	_, _, err := servicestate.StandingOf(consumer).Change(b.t.Context(), roles.Of(b.Store), func(f *servicestate.Standing) error {
+		f.Enter(servicestate.Look{Standing: said, At: at})
+		f.SetReader(servicestate.Reader{ID: "1", Host: "pod-1"}, true)
 		return nil
 	})
 	require.NoError(b.t, err)

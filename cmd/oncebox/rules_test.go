@@ -22,17 +22,12 @@ import (
 	"github.com/oncebox/oncebox/console"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/destination"
-	"github.com/oncebox/oncebox/internal/money/reconciled"
-	"github.com/oncebox/oncebox/internal/restore/backup"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/testing/brokenshop"
-	"github.com/oncebox/oncebox/internal/traffic"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/metrics"
 	"github.com/oncebox/oncebox/saga"
@@ -127,7 +122,7 @@ func (b *bed) causesInConsumers() []cause {
 		{triage.PaidUnbooked, func() {
 			unknown, err := b.ListRecords(b.t.Context(), store.RecordQuery{Which: store.ChooseUnresolved}, 1)
 			require.NoError(b.t, err)
-			require.NoError(b.t, reconciled.Change(b.t.Context(), roles.Of(b.Store), store.TrailEntry{}, func(f *reconciled.Findings) error {
+			require.NoError(b.t, servicestate.ChangeReconciled(b.t.Context(), roles.Of(b.Store), store.TrailEntry{}, func(f *servicestate.Reconciled) error {
 				f.Paid = map[string]int64{unknown[0].ClaimID.String(): unknown[0].Record.LockVersion}
 				return nil
 			}))
@@ -144,18 +139,20 @@ func (b *bed) causesInConsumers() []cause {
 			require.NoError(b.t, b.Quarantine(b.t.Context(), store.DeadLetter{Consumer: till, Class: dedup.ClassPermanent, Reason: letter.Reason("no tax rate", command, letter.Paired)}))
 		}, nil},
 		{triage.FailedOver, func() {
-			b.failOver(backup.Place{Rewound: true, Unchecked: true})
+			b.failOver(servicestate.Place{Rewound: true, Unchecked: true})
 		}, nil},
 		{triage.FailoverLoss, func() {
-			_, err := backup.Lose(b.t.Context(), b.Store, b.failOver(backup.Place{Rewound: true}))
+			_, err := servicestate.BeginAfterFailover(b.t.Context(), roles.Of(b.Store), b.failOver(servicestate.Place{Rewound: true}))
 			require.NoError(b.t, err)
 		}, func() { b.do(0, "restore", "end", "--why", "replayed") }},
 		{triage.GoneBack, func() {
-			_, err := whole.Notice(b.t.Context(), roles.Of(b.Store), time.Now(), func(time.Time) string { return "its broker is ahead" })
+			_, err := servicestate.NoticeRestore(b.t.Context(), roles.Of(b.Store), time.Now(), func(time.Time) string { return "its broker is ahead" })
 			require.NoError(b.t, err)
 		}, func() { b.do(0, "restore", "end", "--why", "nothing is lost") }},
-		{triage.OpenRestore, func() { require.NoError(b.t, whole.Declare(b.t.Context(), b.Store, time.Now(), true)) }, func() {
-			require.NoError(b.t, whole.End(b.t.Context(), b.Store, time.Now()))
+		{triage.OpenRestore, func() {
+			require.NoError(b.t, servicestate.DeclareRestore(b.t.Context(), roles.Of(b.Store), time.Now(), true))
+		}, func() {
+			require.NoError(b.t, servicestate.EndRestore(b.t.Context(), roles.Of(b.Store), time.Now()))
 		}},
 		{triage.HeldKeys, func() { b.hold(heldLane, 1) }, nil},
 		{triage.StaleEntities, func() { b.goStale() }, nil},
@@ -174,15 +171,15 @@ func (b *bed) causesInConsumers() []cause {
 			own := signed.Sign(contract.Terms{Topic: "orders", Group: "dunning"})
 			own.Pauses = true
 			own.See(time.Now().Add(-6 * time.Hour))
-			require.NoError(b.t, note.Name[contract.Contract]("dunning").Save(b.t.Context(), b.Store, signed, 0))
+			require.NoError(b.t, servicestate.Record[contract.Contract]("dunning").Save(b.t.Context(), roles.Of(b.Store), signed, 0))
 		}, nil},
 		{triage.CutOff, func() {
-			silent := standing.Reader{ID: "a", Host: "shop-1", Seen: time.Now().Add(-2 * time.Minute), Began: time.Now().Add(-time.Hour)}
-			require.NoError(b.t, standing.Of("packing").Save(b.t.Context(), b.Store, standing.Fact{Readers: []standing.Reader{silent}}, 0))
+			silent := servicestate.Reader{ID: "a", Host: "shop-1", Seen: time.Now().Add(-2 * time.Minute), Began: time.Now().Add(-time.Hour)}
+			require.NoError(b.t, servicestate.StandingOf("packing").Save(b.t.Context(), roles.Of(b.Store), servicestate.Standing{Readers: []servicestate.Reader{silent}}, 0))
 		}, nil},
 		{triage.RisingTimeouts, func() {
-			counter := traffic.NewCounter()
-			counter.Of(traffic.Saga + "checkout").Add(traffic.Counts{Handled: 10, Failed: 3})
+			counter := servicestate.NewTrafficCounter()
+			counter.Of(servicestate.TrafficSaga + "checkout").Add(servicestate.Counts{Handled: 10, Failed: 3})
 			stopped, stop := context.WithCancel(b.t.Context())
 			stop()
 			counter.Keep(stopped, roles.Of(b.Store), slog.Default())
@@ -190,8 +187,8 @@ func (b *bed) causesInConsumers() []cause {
 		{triage.Lagging, func() { b.report("archive", time.Now().Add(-time.Hour), store.Settings{}) }, nil},
 		{triage.ParkedSagas, func() { b.openSaga("checkout", store.SagaStuck) }, nil},
 		{triage.OverdueSagas, func() {
-			held := standing.Held{Sagas: []string{"checkout"}, Count: 2, Since: time.Now(), Until: time.Now(), Seen: time.Now().Add(time.Hour)}
-			require.NoError(b.t, standing.Of("clearing").Save(b.t.Context(), b.Store, standing.Fact{Held: held}, 0))
+			held := servicestate.HeldTimeouts{Sagas: []string{"checkout"}, Count: 2, Since: time.Now(), Until: time.Now(), Seen: time.Now().Add(time.Hour)}
+			require.NoError(b.t, servicestate.StandingOf("clearing").Save(b.t.Context(), roles.Of(b.Store), servicestate.Standing{Held: held}, 0))
 		}, nil},
 		{triage.UntakenSagas, b.sql(`UPDATE oncebox.saga_timer SET due_at = due_at - interval '2 minutes'`), nil},
 	}
@@ -384,10 +381,10 @@ func TestSaga_OneThatPausesIsRetriedNow(t *testing.T) {
 }
 
 // failOver stores what a service does when it notices a failover, and returns that time.
-func (b *bed) failOver(billing backup.Place) time.Time {
+func (b *bed) failOver(billing servicestate.Place) time.Time {
 	now := time.Now().UTC()
-	_, err := whole.Notice(b.t.Context(), roles.Of(b.Store), now, func(time.Time) string { return "" })
+	_, err := servicestate.NoticeRestore(b.t.Context(), roles.Of(b.Store), now, func(time.Time) string { return "" })
 	require.NoError(b.t, err)
-	require.NoError(b.t, backup.Save(b.t.Context(), b.Store, backup.Backup{Timeline: "2", For: now, Places: map[string]backup.Place{"billing": billing}}))
+	require.NoError(b.t, servicestate.SaveBackup(b.t.Context(), roles.Of(b.Store), servicestate.Backup{Timeline: "2", For: now, Places: map[string]servicestate.Place{"billing": billing}}))
 	return now
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/webhook"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
@@ -95,10 +95,10 @@ func TestDeliver_WaitsDuringAPauseAndACallThatGivesUpKeepsItsPlace(t *testing.T)
 	t.Parallel()
 	simulated(t, func(t *testing.T, b *bed) {
 		b.start(b.service("billing", b.billing))
-		pause := lifecycle.Order{Consumer: "billing", Who: "ann", Why: "a test", Now: time.Now()}
-		_, err := lifecycle.Pause(t.Context(), roles.Of(b.store), pause)
+		pause := servicestate.PauseOrder{Consumer: "billing", Who: "ann", Why: "a test", Now: time.Now()}
+		_, err := servicestate.Pause(t.Context(), roles.Of(b.store), pause)
 		require.NoError(t, err)
-		time.Sleep(lifecycle.ObeyedWithin)
+		time.Sleep(servicestate.ObeyedWithin)
 
 		short, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -109,7 +109,7 @@ func TestDeliver_WaitsDuringAPauseAndACallThatGivesUpKeepsItsPlace(t *testing.T)
 		copy(reused.Payload, "xx")
 		require.Empty(t, b.bills())
 
-		_, err = lifecycle.Resume(t.Context(), roles.Of(b.store), pause)
+		_, err = servicestate.Resume(t.Context(), roles.Of(b.store), pause)
 		require.NoError(t, err)
 		require.NoError(t, <-second)
 		b.deliver("o1", "ann")
@@ -315,16 +315,16 @@ func TestDeliver_AnObserverObeysAPause(t *testing.T) {
 	simulated(t, func(t *testing.T, b *bed) {
 		b.start(b.service("billing", b.billing))()
 		b.start(b.service("billing", b.billing, observing))
-		pause := lifecycle.Order{Consumer: "billing", Who: "ann", Why: "a test", Now: time.Now()}
-		_, err := lifecycle.Pause(t.Context(), roles.Of(b.store), pause)
+		pause := servicestate.PauseOrder{Consumer: "billing", Who: "ann", Why: "a test", Now: time.Now()}
+		_, err := servicestate.Pause(t.Context(), roles.Of(b.store), pause)
 		require.NoError(t, err)
-		time.Sleep(lifecycle.ObeyedWithin)
+		time.Sleep(servicestate.ObeyedWithin)
 		short, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		require.ErrorIs(t, b.feed.Deliver(short, "billing", order("o0", "")), context.DeadlineExceeded)
 		result := b.call(t.Context(), "billing", order("o1", ""))
 		require.Empty(t, b.bills())
-		_, err = lifecycle.Resume(t.Context(), roles.Of(b.store), pause)
+		_, err = servicestate.Resume(t.Context(), roles.Of(b.store), pause)
 		require.NoError(t, errors.Join(err, <-result))
 		require.Equal(t, []string{"o1"}, b.bills())
 	})

@@ -5,14 +5,14 @@ import (
 	"errors"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
 // The relay of a function holds its lease only during a call. So each scheduled call leaves its time among the contracts.
 
-const callsRecord note.Name[calls] = note.Scheduled
+const callsRecord servicestate.Record[calls] = servicestate.NameScheduled
 
 type calls struct {
 	Last time.Time `json:"last_call"`
@@ -23,8 +23,8 @@ func LastCall(ctx context.Context, st *roles.Store) (time.Time, error) {
 	if st.Contracts == nil {
 		return time.Time{}, nil
 	}
-	found, _, err := callsRecord.Read(ctx, st.Contracts)
-	return found.Last, note.UnlessUnprepared(err)
+	found, _, err := callsRecord.Read(ctx, st)
+	return found.Last, servicestate.UnlessUnprepared(err)
 }
 
 // NoteCall records a scheduled call that has published the outbox.
@@ -32,15 +32,15 @@ func NoteCall(ctx context.Context, st *roles.Store) error {
 	if st.Contracts == nil {
 		return nil
 	}
-	found, revision, err := callsRecord.Read(ctx, st.Contracts)
+	found, revision, err := callsRecord.Read(ctx, st)
 	if err == nil {
 		found.Last, err = st.Clock.Now(ctx)
 	}
 	if err == nil {
-		err = callsRecord.Save(ctx, st.Contracts, found, revision)
+		err = callsRecord.Save(ctx, st, found, revision)
 	}
 	if errors.Is(err, store.ErrConflict) { // another function has just been called
 		return nil
 	}
-	return note.UnlessUnprepared(err)
+	return servicestate.UnlessUnprepared(err)
 }

@@ -6,15 +6,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
 // Relays compare where they publish in a record of their own, which refuses nobody. A relay renews its target only while the
 // record has a different one. So a different target that was renewed after a relay's start belongs to one that has run beside it.
 
-const relaysRecord note.Name[relays] = note.Relays
+const relaysRecord servicestate.Record[relays] = servicestate.NameRelays
 
 const (
 	// LookEvery is how often a relay that is not alone must call [Witness.Look].
@@ -78,7 +78,7 @@ func (w *Witness) Look(ctx context.Context, alone bool, topics []string) (split 
 	if w.began.IsZero() {
 		w.began = own.Renewed
 	}
-	_, _, err = relaysRecord.Change(ctx, w.Store.Contracts, func(all *relays) error {
+	_, _, err = relaysRecord.Change(ctx, w.Store, func(all *relays) error {
 		if !alone {
 			all.addTopics(topics, own.Renewed)
 			own.Routes = w.routes(append(slices.Collect(maps.Keys(all.Topics)), probeTopic))
@@ -102,7 +102,7 @@ func (w *Witness) Look(ctx context.Context, alone bool, topics []string) (split 
 		}
 		return nil
 	})
-	return own.Split, note.UnlessUnprepared(err)
+	return own.Split, servicestate.UnlessUnprepared(err)
 }
 
 func (r *relays) addTopics(topics []string, now time.Time) {
@@ -140,11 +140,11 @@ func Split(ctx context.Context, st *roles.Store, now time.Time) (string, error) 
 	if st.Contracts == nil {
 		return "", nil
 	}
-	all, _, err := relaysRecord.Read(ctx, st.Contracts)
+	all, _, err := relaysRecord.Read(ctx, st)
 	for _, one := range all.Targets {
 		if one.Split != "" && now.Sub(one.Renewed) < keepTarget {
 			return one.Split, nil
 		}
 	}
-	return "", note.UnlessUnprepared(err)
+	return "", servicestate.UnlessUnprepared(err)
 }

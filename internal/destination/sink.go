@@ -42,18 +42,24 @@ func Behind(sink any) *Sink {
 	return found
 }
 
-// Of returns the broker of a sink or a connection, which is zero if it does not tell. It may ask the broker until ctx ends.
-func Of(ctx context.Context, sink any) Broker {
-	if name := Behind(sink).Name; name != nil {
-		return name(ctx)
+// Broker returns where the sink publishes, which is zero if it does not tell. It may ask the broker until ctx ends.
+func (s *Sink) Broker(ctx context.Context) Broker {
+	if s.Name == nil {
+		return Broker{}
 	}
-	return Broker{}
+	return s.Name(ctx)
 }
 
-// Refuse returns why a sink or a connection could not send a message as it is, or nil.
-func Refuse(sink any, message store.Message) error {
-	if refuse := Behind(sink).Refuse; refuse != nil {
-		return refuse(message)
+// Refusal returns why the sink could not send a message as it is, or nil.
+func (s *Sink) Refusal(message store.Message) error {
+	if s.Refuse == nil {
+		return nil
 	}
-	return nil
+	return s.Refuse(message)
 }
+
+// Of is [Sink.Broker] of what is [Behind] a sink.
+func Of(ctx context.Context, sink any) Broker { return Behind(sink).Broker(ctx) }
+
+// Refuse is [Sink.Refusal] of what is [Behind] a sink.
+func Refuse(sink any, message store.Message) error { return Behind(sink).Refusal(message) }

@@ -17,9 +17,9 @@ import (
 	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/internal/repeats"
 	"github.com/oncebox/oncebox/internal/restore"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -79,7 +79,7 @@ type LeasedStore interface {
 
 // Core is what the three state machines share: the door, identity, backoff and reporting.
 type Core struct {
-	restores   whole.Watch
+	restores   servicestate.RestoreWatch
 	groupTypes sync.Map // the names of the types that a cqrs group has had
 
 	store    store.Inbox

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/contract/note"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -26,10 +26,10 @@ func (c *Core) CanUseStore(ctx context.Context) bool {
 			return err
 		})
 	case c.roles.Probing != nil:
-		err = note.UnlessUnprepared(c.roles.Probing.Probe(ctx)) // claims may need other rights
+		err = servicestate.UnlessUnprepared(c.roles.Probing.Probe(ctx)) // claims may need other rights
 	case c.roles.Watched != nil && (failing || c.roles.AllInUse() == 0):
 		_, err = c.roles.Watched.Reports(ctx, 1)
-		err = note.UnlessUnprepared(err)
+		err = servicestate.UnlessUnprepared(err)
 	}
 	return err == nil || c.breaker.answers() != before || ctx.Err() == nil && !errors.Is(err, store.ErrUnavailable)
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/oncebox/oncebox/internal/engine/retrier"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/restore"
-	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -60,7 +60,7 @@ func (c *Core) NewDeferral(ctx context.Context, config DeferralConfig) *Deferral
 		Deliver: func(due store.Due) retrier.Answer {
 			if c.awaitsReplay(due) {
 				d.brake.Wasted(feedback.Retry)
-				return retrier.Answer{Delay: whole.Pause}
+				return retrier.Answer{Delay: servicestate.RestorePause}
 			}
 			return config.Deliver(due)
 		},

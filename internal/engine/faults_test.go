@@ -116,7 +116,7 @@ func (s scenario) play(t *testing.T, by way, at call, f fault) (played *bed) {
 
 // usedMethods returns all that the engine may ask of a store before an ack.
 func usedMethods() []string {
-	all := []string{"Staleness.NoteStale", "Lifecycle.PeekClaim", "Contracts.Contracts", "Watched.Overview", "ReportFinder.FindReports"}
+	all := []string{"Staleness.NoteStale", "Lifecycle.PeekClaim", "Lifecycle.Contract", "Contracts.Contracts", "Watched.Overview", "ReportFinder.FindReports"}
 	for _, role := range []reflect.Type{
 		reflect.TypeFor[store.Inbox](), reflect.TypeFor[store.Unit](), reflect.TypeFor[store.Onward](), reflect.TypeFor[store.Batches](),
 		reflect.TypeFor[store.Batch](), reflect.TypeFor[store.Records](), reflect.TypeFor[store.ProviderCalls](), reflect.TypeFor[store.Answering](),

@@ -404,6 +404,10 @@ func (s faultyStore) Contracts(ctx context.Context) ([]store.Contract, error) {
 	return ask(ctx, s.p, "Contracts.Contracts", routine, func() ([]store.Contract, error) { return s.Store.Contracts(ctx) })
 }
 
+func (s faultyStore) Contract(ctx context.Context, name string) (store.Contract, error) {
+	return ask(ctx, s.p, "Lifecycle.Contract", routine, func() (store.Contract, error) { return s.Store.Contract(ctx, name) })
+}
+
 func (s faultyStore) Overview(ctx context.Context) (store.Overview, error) {
 	return ask(ctx, s.p, "Watched.Overview", reads, func() (store.Overview, error) { return s.Store.Overview(ctx) })
 }

@@ -8,7 +8,8 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
-	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -85,10 +86,12 @@ func (b *bed) distrust() {
 // restore declares a restore that may have lost the last hour, and leaves it open.
 func (b *bed) restore() {
 	b.stop()
-	require.NoError(b.t, whole.Begin(b.t.Context(), b.store, time.Now().Add(-time.Hour), time.Now()))
+	require.NoError(b.t, servicestate.BeginRestore(b.t.Context(), roles.Of(b.store), time.Now().Add(-time.Hour), time.Now()))
 }
 
-func (b *bed) endRestore() { require.NoError(b.t, whole.End(b.t.Context(), b.store, time.Now())) }
+func (b *bed) endRestore() {
+	require.NoError(b.t, servicestate.EndRestore(b.t.Context(), roles.Of(b.store), time.Now()))
+}
 
 // holdClaim opens the transaction of another delivery.
 func (b *bed) holdClaim(key string) store.Unit {

@@ -13,8 +13,8 @@ import (
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/internal/restore/age"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/sagas/address"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 )
@@ -52,7 +52,7 @@ func (d *delivery) times(ctx context.Context) age.Times {
 }
 
 // cutoffs returns those that need no reading.
-func (c *Core) cutoffs(restored whole.State) age.Cutoffs {
+func (c *Core) cutoffs(restored servicestate.Restore) age.Cutoffs {
 	return age.Cutoffs{Now: time.Now(), Retention: c.config.Retention, Sweeps: c.storedCutoff != nil, Restore: restored}
 }
 
@@ -88,7 +88,7 @@ func (l *Leased) endIfGoneBack(ctx context.Context, e *leasedDelivery, _ *owned)
 	if state, _ := l.restores.Held(ctx, l.roles); !state.Proven { // after an error, the read for its lease fails too
 		return Outcome{}, false
 	}
-	return l.retryLater(ctx, e.delivery, e.event(EventBusy), dedup.NotNow(dedup.RetryAfter(errGoneBack, whole.Pause))), true
+	return l.retryLater(ctx, e.delivery, e.event(EventBusy), dedup.NotNow(dedup.RetryAfter(errGoneBack, servicestate.RestorePause))), true
 }
 
 // awaitsReplay reports whether a retry is from the backup, and may depend on what is still to be replayed. Later ones are part of the replay.

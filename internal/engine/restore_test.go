@@ -6,10 +6,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/contract/lenient"
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/sagas/address"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -59,7 +59,7 @@ func TestRestore_CommandKeepsItsProviderKeyWhenItsSagaBeginsAgain(t *testing.T) 
 	for _, c := range []struct {
 		terms, lasting string
 		keys           int
-	}{{"{}", "true", 1}, {"{}", "", 1}, {lenient.Terms, "true", 1}, {lenient.Terms, "", 2}} {
+	}{{"{}", "true", 1}, {"{}", "", 1}, {servicestate.LenientTerms, "true", 1}, {servicestate.LenientTerms, "", 2}} {
 		simulated(t, leased, func(b *bed) {
 			require.NoError(b.t, b.store.SaveContract(b.t.Context(), store.Contract{Consumer: b.config.Name, Revision: 1, Terms: []byte(c.terms)}))
 			keys := make(map[string]bool)

@@ -37,6 +37,14 @@ type Log interface {
 	Rewind(ctx context.Context, group, topic string, to Position) (Position, error)
 }
 
+// Positioned is the role of a broker's connection that keeps the positions of consumers outside the store.
+type Positioned interface {
+	// HasReadSince reports whether a group has acked a message after a time. It is false if that is unknown.
+	HasReadSince(ctx context.Context, group, topic string, since time.Time) bool
+	// Newest returns a time that is no earlier than any timestamp in a topic. Errors include [ErrNoLog].
+	Newest(ctx context.Context, topic string) (time.Time, error)
+}
+
 // Remade is the result of [Log].Lost for a topic that is younger than its first message.
 const Remade = "it was made again"
 

@@ -6,11 +6,9 @@ import (
 	"errors"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/repair/census"
-	"github.com/oncebox/oncebox/internal/restore/backup"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/triage"
 )
 
@@ -51,7 +49,7 @@ func (a PauseConsumer) Plan(ctx context.Context, st *roles.Store) (Paused, error
 	return a.run(ctx, st, true)
 }
 
-// Do returns the refusals of [lifecycle.Pause], or a [RefusedError] if the name is not a consumer's.
+// Do returns the refusals of [servicestate.Pause], or a [RefusedError] if the name is not a consumer's.
 func (a PauseConsumer) Do(ctx context.Context, st *roles.Store) (Paused, error) {
 	return a.run(ctx, st, false)
 }
@@ -68,12 +66,12 @@ func (a PauseConsumer) run(ctx context.Context, st *roles.Store, dry bool) (Paus
 	if err := cmp.Or(facts.FindStandings(ctx, st), facts.FindPauses(ctx, st)); err != nil {
 		return Paused{}, err
 	}
-	signed, err := lifecycle.ContractOf(ctx, st.Lifecycle, a.Consumer)
+	signed, err := servicestate.ContractOf(ctx, st.Lifecycle, a.Consumer)
 	if err != nil {
 		return Paused{}, err
 	}
-	changed, err := lifecycle.Pause(ctx, st, lifecycle.Order{Consumer: a.Consumer, Who: a.Who, Why: a.Why, Now: overview.Now, Dry: dry})
-	if errors.Is(err, lifecycle.ErrNotInService) {
+	changed, err := servicestate.Pause(ctx, st, servicestate.PauseOrder{Consumer: a.Consumer, Who: a.Who, Why: a.Why, Now: overview.Now, Dry: dry})
+	if errors.Is(err, servicestate.ErrNotInService) {
 		if other := refuseOther(ctx, st, a.Consumer); other != nil {
 			return Paused{}, other
 		}
@@ -115,7 +113,7 @@ func (a ResumeConsumer) run(ctx context.Context, st *roles.Store, dry bool) (boo
 	if err != nil {
 		return false, err
 	}
-	changed, err := lifecycle.Resume(ctx, st, lifecycle.Order{Consumer: a.Consumer, Who: a.Who, Why: a.Why, Now: overview.Now, Dry: dry})
+	changed, err := servicestate.Resume(ctx, st, servicestate.PauseOrder{Consumer: a.Consumer, Who: a.Who, Why: a.Why, Now: overview.Now, Dry: dry})
 	if err != nil || changed {
 		return changed, err
 	}
@@ -134,28 +132,28 @@ func (a AcknowledgeLoss) Arguments() []string {
 }
 
 // Plan returns the consumer's loss, which may be none. A name that is not a consumer's is a [RefusedError].
-func (a AcknowledgeLoss) Plan(ctx context.Context, st *roles.Store) (standing.Loss, error) {
+func (a AcknowledgeLoss) Plan(ctx context.Context, st *roles.Store) (servicestate.Loss, error) {
 	all, err := ListConsumers{}.Find(ctx, st)
 	if err != nil {
-		return standing.Loss{}, err
+		return servicestate.Loss{}, err
 	}
 	if own := all.Consumers[a.Consumer]; own != nil && (own.Standing.Loss.Exists() || st.Contracts == nil) {
 		return own.Standing.Loss, nil
 	} else if own != nil {
-		losses, err := backup.Unreplayed(ctx, st, standing.Facts{a.Consumer: own.Standing})
+		losses, err := servicestate.Unreplayed(ctx, st, servicestate.Standings{a.Consumer: own.Standing})
 		return losses[a.Consumer], err
 	}
-	return standing.Loss{}, mistaken(remarkf("there is no such consumer; `%v` lists them", ListConsumers{}))
+	return servicestate.Loss{}, mistaken(remarkf("there is no such consumer; `%v` lists them", ListConsumers{}))
 }
 
 // Do ends the loss, and returns it. Its errors are those of Plan, and the store's.
-func (a AcknowledgeLoss) Do(ctx context.Context, st *roles.Store) (standing.Loss, error) {
+func (a AcknowledgeLoss) Do(ctx context.Context, st *roles.Store) (servicestate.Loss, error) {
 	if loss, err := a.Plan(ctx, st); err != nil || !loss.Exists() {
 		return loss, err
 	} else if loss.Unreplayed {
-		return loss, backup.Forget(ctx, st.Contracts, a.Consumer)
+		return loss, servicestate.ForgetPlace(ctx, st, a.Consumer)
 	}
-	return standing.Acknowledge(ctx, st, a.Consumer, a.Who, a.Why)
+	return servicestate.AcknowledgeLoss(ctx, st, a.Consumer, a.Who, a.Why)
 }
 
 // refuseOther returns nil for the name of a consumer. It does not echo an unknown name, which may be a key.

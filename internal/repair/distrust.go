@@ -8,9 +8,8 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/contract/note"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -104,7 +103,7 @@ func (a DistrustClaims) coverUnknown(ctx context.Context, st *roles.Store, dry b
 	switch {
 	case err == nil:
 		result.remark("this also holds for each leased consumer, guard, job and saga that the backup does not know")
-	case note.IsUnprepared(err):
+	case servicestate.IsUnprepared(err):
 		result.remark("a consumer that is newer than the backup is NOT covered (%v): run migrate up, apply the operator's grants, and repeat this", err)
 		return nil
 	}
@@ -119,7 +118,7 @@ func (a DistrustClaims) declare(ctx context.Context, st *roles.Store) error {
 	if !a.Until.IsZero() && a.Until.Before(until) {
 		until = a.Until
 	}
-	return whole.Declare(ctx, st.Contracts, until.Add(a.For), false)
+	return servicestate.DeclareRestore(ctx, st, until.Add(a.For), false)
 }
 
 // findConsumers adds those that are not known to be transactional. A saga may have the name of a transactional consumer.
@@ -151,8 +150,8 @@ func (d *Distrusted) findConsumers(ctx context.Context, st *roles.Store) error {
 // leasedByName says of each consumer whose kind is known whether it is leased. One that has had no message has only its contract.
 func leasedByName(ctx context.Context, st *roles.Store) (map[string]bool, error) {
 	leased := make(map[string]bool)
-	all, err := note.Consumers(ctx, st.Contracts)
-	if note.UnlessUnprepared(err) != nil {
+	all, err := servicestate.ConsumerContracts(ctx, st.Contracts)
+	if servicestate.UnlessUnprepared(err) != nil {
 		return nil, err
 	}
 	for _, one := range all {

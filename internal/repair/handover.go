@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -21,7 +21,7 @@ const mostUnpublished = 1000
 
 // findUnpublished adds remarks about each open rebuild of the consumer.
 func (r *Retirement) findUnpublished(ctx context.Context, st *roles.Store) error {
-	state, err := lifecycle.Load(ctx, st)
+	state, err := servicestate.LoadLifecycle(ctx, st)
 	for _, name := range slices.Sorted(maps.Keys(state.Rebuilds)) {
 		later := state.Rebuilds[name]
 		if err != nil || !later.Until.IsZero() || !slices.Contains(later.Earlier, r.Consumer.Name) {

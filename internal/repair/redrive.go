@@ -7,9 +7,8 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/contract/note"
-	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -109,13 +108,12 @@ func (r *LetterRun) redrive(ctx context.Context, i int, order store.RedriveOrder
 // spareClaims keeps a sweeper from a consumer until a message without a key has run. Its letter has kept the claims of which it may be a copy.
 func (r *LetterRun) spareClaims(ctx context.Context, consumer string) error {
 	const lasts = time.Hour
-	st := r.store.Lifecycle
-	if st == nil || time.Until(r.spared[consumer]) > lasts/2 {
+	if r.store.Lifecycle == nil || time.Until(r.spared[consumer]) > lasts/2 {
 		return nil
 	}
 	r.spared[consumer] = time.Now().Add(lasts)
-	_, err := lifecycle.Change(ctx, st, func(s lifecycle.State) { s.Spare(consumer, r.spared[consumer]) }, st.SaveContract)
-	return note.UnlessUnprepared(err)
+	_, err := servicestate.ChangeLifecycle(ctx, r.store, func(s servicestate.Lifecycle) { s.Spare(consumer, r.spared[consumer]) })
+	return servicestate.UnlessUnprepared(err)
 }
 
 // An intent that has run as new soon looks as it did before, and would run once more for each of its letters.

@@ -9,9 +9,8 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/deadline"
-	"github.com/oncebox/oncebox/internal/restore/backup"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -38,7 +37,7 @@ type RestoreBegun struct {
 	// Again means that a restore was under way already.
 	Again bool
 	// Backup is where the services go back to.
-	Backup backup.Backup
+	Backup servicestate.Backup
 	// Next is due once the services have replayed the messages.
 	Next EndRestore
 }
@@ -52,10 +51,10 @@ func (a BeginRestore) Plan(ctx context.Context, st *roles.Store) (begun RestoreB
 	if err != nil {
 		return begun, err
 	}
-	if begun.Backup, err = backup.Look(ctx, st, a.Backup); err != nil {
+	if begun.Backup, err = servicestate.LookAtBackup(ctx, st, a.Backup); err != nil {
 		return begun, err
 	}
-	state, err := whole.Load(ctx, st)
+	state, err := servicestate.LoadRestore(ctx, st)
 	if err != nil {
 		return begun, err
 	}
@@ -83,10 +82,10 @@ func (a BeginRestore) Do(ctx context.Context, st *roles.Store) (RestoreBegun, er
 		return begun, err
 	}
 	begun.Backup.For = now
-	if err := backup.Save(ctx, st.Contracts, begun.Backup); err != nil {
+	if err := servicestate.SaveBackup(ctx, st, begun.Backup); err != nil {
 		return begun, err
 	}
-	if err := whole.Begin(ctx, st.Contracts, begun.Backup.At, now); err != nil {
+	if err := servicestate.BeginRestore(ctx, st, begun.Backup.At, now); err != nil {
 		return begun, err
 	}
 	for _, name := range begun.Leased { // for the audit trail, and for processes of earlier releases
@@ -150,7 +149,7 @@ type Replay struct {
 	Unread *int64
 }
 
-// Plan returns how far the replay has come, or [whole.ErrNotOpen].
+// Plan returns how far the replay has come, or [servicestate.ErrNoRestore].
 func (EndRestore) Plan(ctx context.Context, st *roles.Store) (RestoreEnded, error) {
 	if err := cmp.Or(needRole(st.Clock), needRole(st.Contracts), needRole(st.StateReader), needRole(st.Watched)); err != nil {
 		return RestoreEnded{}, err
@@ -162,7 +161,7 @@ func (EndRestore) Plan(ctx context.Context, st *roles.Store) (RestoreEnded, erro
 	case err != nil:
 		return RestoreEnded{}, err
 	case !restore.Open && restore.Sign == "":
-		return RestoreEnded{}, whole.ErrNotOpen
+		return RestoreEnded{}, servicestate.ErrNoRestore
 	case !restore.Open:
 		return RestoreEnded{OnlySuspected: true}, nil
 	}
@@ -223,10 +222,10 @@ func (a EndRestore) Do(ctx context.Context, st *roles.Store) (RestoreEnded, erro
 	if err != nil {
 		return ended, err
 	}
-	if ended.Unrewound, err = backup.End(ctx, st.Contracts); err != nil {
+	if ended.Unrewound, err = servicestate.EndBackup(ctx, st); err != nil {
 		return ended, err
 	}
-	return ended, whole.End(ctx, st.Contracts, now)
+	return ended, servicestate.EndRestore(ctx, st, now)
 }
 
 // movedAtOnce keeps each transaction short.
@@ -235,7 +234,7 @@ const movedAtOnce = 1000
 // moveDue puts the delayed messages that are due into the outbox. A relay takes them for old only if they are there in time.
 func moveDue(ctx context.Context, st *roles.Store) error {
 	outbox := st.Outbox
-	for more := outbox != nil && whole.CanHold(st); more; {
+	for more := outbox != nil && servicestate.CanHoldRestore(st); more; {
 		moved, err := outbox.MoveDue(ctx, movedAtOnce)
 		if err != nil {
 			return err

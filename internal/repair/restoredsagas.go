@@ -11,10 +11,9 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
@@ -42,7 +41,7 @@ func (a DecideRestoredSagas) verb() SagaVerb {
 }
 
 // answerWithin lets an answer that has come early try again a few times.
-const answerWithin = 4 * whole.LongestEarlyPause
+const answerWithin = 4 * servicestate.LongestEarlyPause
 
 // releasedWithin is how long released messages are waited for.
 const releasedWithin = time.Minute
@@ -73,7 +72,7 @@ func (a DecideRestoredSagas) Plan(ctx context.Context, st *roles.Store) (Restore
 	if err != nil {
 		return plan, err
 	}
-	restore, err := whole.Load(ctx, st)
+	restore, err := servicestate.LoadRestore(ctx, st)
 	if err != nil {
 		return plan, err
 	}
@@ -159,7 +158,7 @@ func checkAnswers(ctx context.Context, st *roles.Store) error {
 		}
 		unmoved := make(map[dedup.ClaimID]time.Time)
 		for look := range 2 {
-			deadline.Sleep(ctx, time.Duration(look)*whole.LongestEarlyPause)
+			deadline.Sleep(ctx, time.Duration(look)*servicestate.LongestEarlyPause)
 			lanes, err := triage.LanesOf(ctx, st, of.Consumer, triage.MostGrouped)
 			if err != nil {
 				return err
@@ -267,7 +266,9 @@ func checkMemory(ctx context.Context, st *roles.Store, since time.Time) error {
 		if err != nil {
 			return err
 		}
-		if fact.Loss.Exists() || slices.ContainsFunc(entries, func(one store.TrailEntry) bool { return one.Verb == standing.VerbAcknowledge && one.At.After(since) }) {
+		if fact.Loss.Exists() || slices.ContainsFunc(entries, func(one store.TrailEntry) bool {
+			return one.Verb == servicestate.VerbAcknowledge && one.At.After(since)
+		}) {
 			return refusedWith(remarkf("the broker has deleted answers that %q had not read: %s", name, decide))
 		}
 	}

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/repair/census"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/text/plural"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
@@ -269,7 +269,7 @@ func (r *Retirement) CarryOut(ctx context.Context, st *roles.Store) error {
 		err = r.dropLetters(ctx, st.Repairs, order)
 	}
 	if err == nil && own != nil && !own.PausedAt.IsZero() {
-		_, err = lifecycle.Resume(ctx, st, lifecycle.Order{Consumer: own.Name, Who: order.Who, Why: order.Why, Now: r.Now})
+		_, err = servicestate.Resume(ctx, st, servicestate.PauseOrder{Consumer: own.Name, Who: order.Who, Why: order.Why, Now: r.Now})
 	}
 	if err != nil {
 		return fmt.Errorf("%w; run the command again to finish", err)

@@ -7,6 +7,19 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
+// Contract returns one row of the contracts, whose Revision is 0 if it is missing. It needs the role Contracts, and lists all rows
+// only if the store can't read one.
+func (s *Store) Contract(ctx context.Context, name string) (store.Contract, error) {
+	if _, isListed := s.Contracts.(*contractsOnce); s.Lifecycle != nil && !isListed {
+		return s.Lifecycle.Contract(ctx, name)
+	}
+	rows, err := s.Contracts.Contracts(ctx)
+	if i := slices.IndexFunc(rows, func(row store.Contract) bool { return row.Consumer == name }); i >= 0 {
+		return rows[i], err
+	}
+	return store.Contract{Consumer: name}, err
+}
+
 // WithContractsOnce returns roles that list the contracts only once, for one look whose parts each need a record among them.
 // The result is not safe for concurrent use.
 func (s *Store) WithContractsOnce() *Store {

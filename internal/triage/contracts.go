@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/payload"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -21,7 +21,7 @@ type Contracts map[string]*contract.Contract
 // ContractsOf returns none if the store shows none, also for want of a table or a right. It leaves out one that is damaged, which
 // the start of its service reports.
 func ContractsOf(ctx context.Context, st *roles.Store) (Contracts, error) {
-	rows, err := note.Consumers(ctx, st.Contracts)
+	rows, err := servicestate.ConsumerContracts(ctx, st.Contracts)
 	all := make(Contracts, len(rows))
 	for _, row := range rows {
 		signed := new(contract.Contract)
@@ -29,7 +29,7 @@ func ContractsOf(ctx context.Context, st *roles.Store) (Contracts, error) {
 			all[row.Consumer] = signed
 		}
 	}
-	return all, note.UnlessUnprepared(err)
+	return all, servicestate.UnlessUnprepared(err)
 }
 
 // Types returns those that the latest deployment of a consumer handles, sorted.

@@ -5,11 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/restore/backup"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/standing"
-	"github.com/oncebox/oncebox/internal/traffic"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -31,9 +28,9 @@ type Facts struct {
 	// Unbooked are the records that an export has shown as paid, and whose handlers can't run again.
 	Unbooked []store.RecordState
 	// Restore is the last restore of the store.
-	Restore whole.State
+	Restore servicestate.Restore
 	// Standings say where the consumers of services stand in their topics.
-	Standings standing.Facts
+	Standings servicestate.Standings
 	// Pauses has the consumers that are paused.
 	Pauses Pauses
 	// Reports are sorted newest first, and include [store.ReportsCurrent].
@@ -42,9 +39,9 @@ type Facts struct {
 	Blocked   int64
 	BlockedAt time.Time
 
-	backup     backup.Backup
-	unreplayed map[string]standing.Loss
-	traffic    traffic.Record
+	backup     servicestate.Backup
+	unreplayed map[string]servicestate.Loss
+	traffic    servicestate.Traffic
 	lapse      Lapse
 	split      string // how two relays differ
 }

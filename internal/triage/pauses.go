@@ -11,9 +11,8 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/horizon"
-	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -23,7 +22,7 @@ type Pause struct {
 	Since, Oldest time.Time
 
 	// Sagas says how they depend on the consumer.
-	Sagas standing.Sagas
+	Sagas servicestate.SagaLinks
 
 	last contract.Deployment
 	// open are the consumer's records that have not ended.
@@ -69,7 +68,7 @@ func (p Pause) Outlook(now time.Time) string { return outlook(p.DropsAt(), p.Lim
 func (p Pause) ForSagas(now time.Time) string {
 	var parts []string
 	for i, one := range p.Sagas.Steps {
-		if slices.ContainsFunc(p.Sagas.Steps[:i], func(sooner standing.Step) bool { return sooner.Saga == one.Saga }) {
+		if slices.ContainsFunc(p.Sagas.Steps[:i], func(sooner servicestate.Step) bool { return sooner.Saga == one.Saga }) {
 			continue
 		}
 		from := "from now on"
@@ -120,13 +119,13 @@ func PausesOf(ctx context.Context, st *roles.Store, whole store.Overview) (Pause
 }
 
 func (f Facts) readPauses(ctx context.Context, st *roles.Store) (Pauses, error) {
-	state, err := lifecycle.Load(ctx, st)
+	state, err := servicestate.LoadLifecycle(ctx, st)
 	if err != nil {
 		return nil, err
 	}
 	all := make(Pauses)
 	for name, since := range state.Paused {
-		signed, err := lifecycle.ContractOf(ctx, st.Lifecycle, name)
+		signed, err := servicestate.ContractOf(ctx, st.Lifecycle, name)
 		if err != nil {
 			return nil, err
 		}

@@ -8,13 +8,12 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/standing"
-	"github.com/oncebox/oncebox/internal/traffic"
+	"github.com/oncebox/oncebox/internal/servicestate"
 )
 
 // ofProcesses finds a consumer that has no process, or else those of its processes that can't work. named has the IDs of those
 // that are listed for another consumer.
-func ofProcesses(name string, fact standing.Fact, now time.Time, named map[string]bool) (needs []Need) {
+func ofProcesses(name string, fact servicestate.Standing, now time.Time, named map[string]bool) (needs []Need) {
 	if fact.IsDown(now) {
 		return []Need{NoProcess.state(name, fact.Alive, Age(now.Sub(fact.Alive)))}
 	}
@@ -34,7 +33,7 @@ func ofProcesses(name string, fact standing.Fact, now time.Time, named map[strin
 
 // FindTraffic reads the counts of the last hour.
 func (f *Facts) FindTraffic(ctx context.Context, st *roles.Store) (err error) {
-	f.traffic, err = traffic.Load(ctx, st)
+	f.traffic, err = servicestate.LoadTraffic(ctx, st)
 	return err
 }
 
@@ -44,14 +43,14 @@ const fewestTimeouts, lastMinutes, timesAsMany = 3, 15, 3
 
 func (f Facts) ofTimeouts() (needs []Need) {
 	for _, series := range slices.Sorted(maps.Keys(f.traffic.Series)) {
-		name, isSaga := strings.CutPrefix(series, traffic.Saga)
+		name, isSaga := strings.CutPrefix(series, servicestate.TrafficSaga)
 		hour := f.traffic.HourOf(series, f.Whole.Now)
 		all := hour.Sum()
-		clear(hour[:traffic.Minutes-lastMinutes])
+		clear(hour[:servicestate.TrafficMinutes-lastMinutes])
 		late := hour.Sum()
 		shareOf := func(timeouts, others int64) float64 { return float64(timeouts) / float64(max(timeouts+others, 1)) }
 		if isSaga && late.Failed >= fewestTimeouts && shareOf(late.Failed, late.Handled) > timesAsMany*shareOf(all.Failed-late.Failed, all.Handled-late.Handled) {
-			needs = append(needs, RisingTimeouts.state(name, time.Time{}, late.Failed, lastMinutes, all.Failed-late.Failed, traffic.Minutes-lastMinutes))
+			needs = append(needs, RisingTimeouts.state(name, time.Time{}, late.Failed, lastMinutes, all.Failed-late.Failed, servicestate.TrafficMinutes-lastMinutes))
 		}
 	}
 	return needs

@@ -8,8 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/standing"
-	"github.com/oncebox/oncebox/internal/traffic"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -17,34 +16,34 @@ func TestProcesses_AreNamedWhileTheyCannotWork(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
 	ago := func(seconds time.Duration) time.Time { return now.Add(-seconds * time.Second) }
-	well := standing.Reader{Host: "well", Began: ago(9000), Seen: ago(60)}
-	beside := func(other standing.Reader) standing.Fact {
+	well := servicestate.Reader{Host: "well", Began: ago(9000), Seen: ago(60)}
+	beside := func(other servicestate.Reader) servicestate.Standing {
 		other.ID, other.Host = "2", "shop-2"
-		return standing.Fact{Alive: ago(60), Readers: []standing.Reader{well, other}}
+		return servicestate.Standing{Alive: ago(60), Readers: []servicestate.Reader{well, other}}
 	}
 	const silent = `its process on "shop-2" has been silent for 1m15s: it was killed, or can't reach the database`
 	for name, c := range map[string]struct {
-		standing.Fact
+		servicestate.Standing
 		says string
 	}{
-		"a function":              {standing.Fact{}, ""},
-		"a deployment's gap":      {standing.Fact{Alive: ago(100)}, ""},
-		"all are gone":            {standing.Fact{Alive: ago(101), Readers: []standing.Reader{{Began: ago(900), Seen: ago(101)}}}, "has had no process for 1m41s"},
-		"one is late":             {beside(standing.Reader{Began: ago(900), Seen: ago(74)}), ""},
-		"one is silent":           {beside(standing.Reader{Began: ago(900), Seen: ago(75)}), silent},
-		"one's beat is late":      {beside(standing.Reader{Began: ago(900), Seen: ago(34), Beats: true}), ""},
-		"one has stopped beating": {beside(standing.Reader{Began: ago(900), Seen: ago(35), Beats: true}), strings.Replace(silent, "1m15s", "35s", 1)},
-		"of an earlier release":   {beside(standing.Reader{Seen: ago(119)}), ""},
-		"one is long gone":        {beside(standing.Reader{Began: ago(9000), Seen: ago(3600)}), ""},
-		"one has missed a look":   {beside(standing.Reader{Began: ago(900), Seen: ago(60), Failed: now, Failures: 1}), ""},
-		"one has lost its broker": {beside(standing.Reader{Began: ago(9000), Seen: ago(7200), Failed: ago(5), Failures: 2}), `its process on "shop-2" has had no answer from the broker for 2h0m0s`},
-		"one is replaced":         {standing.Fact{Alive: now, Readers: []standing.Reader{{Began: ago(900), Seen: ago(80)}, {Began: ago(70), Seen: now}}}, ""},
+		"a function":              {servicestate.Standing{}, ""},
+		"a deployment's gap":      {servicestate.Standing{Alive: ago(100)}, ""},
+		"all are gone":            {servicestate.Standing{Alive: ago(101), Readers: []servicestate.Reader{{Began: ago(900), Seen: ago(101)}}}, "has had no process for 1m41s"},
+		"one is late":             {beside(servicestate.Reader{Began: ago(900), Seen: ago(74)}), ""},
+		"one is silent":           {beside(servicestate.Reader{Began: ago(900), Seen: ago(75)}), silent},
+		"one's beat is late":      {beside(servicestate.Reader{Began: ago(900), Seen: ago(34), Beats: true}), ""},
+		"one has stopped beating": {beside(servicestate.Reader{Began: ago(900), Seen: ago(35), Beats: true}), strings.Replace(silent, "1m15s", "35s", 1)},
+		"of an earlier release":   {beside(servicestate.Reader{Seen: ago(119)}), ""},
+		"one is long gone":        {beside(servicestate.Reader{Began: ago(9000), Seen: ago(3600)}), ""},
+		"one has missed a look":   {beside(servicestate.Reader{Began: ago(900), Seen: ago(60), Failed: now, Failures: 1}), ""},
+		"one has lost its broker": {beside(servicestate.Reader{Began: ago(9000), Seen: ago(7200), Failed: ago(5), Failures: 2}), `its process on "shop-2" has had no answer from the broker for 2h0m0s`},
+		"one is replaced":         {servicestate.Standing{Alive: now, Readers: []servicestate.Reader{{Began: ago(900), Seen: ago(80)}, {Began: ago(70), Seen: now}}}, ""},
 	} {
 		said, named := "", make(map[string]bool)
-		for _, need := range ofProcesses("billing", c.Fact, now, named) {
+		for _, need := range ofProcesses("billing", c.Standing, now, named) {
 			said += need.What
 		}
-		for _, need := range ofProcesses("mailer", c.Fact, now, named) {
+		for _, need := range ofProcesses("mailer", c.Standing, now, named) {
 			require.Equal(t, NoProcess, need.Kind, "a process is named once")
 		}
 		require.Equal(t, c.says, said, name)
@@ -65,7 +64,7 @@ func TestTimeouts_AreNamedIfTheirShareHasRisen(t *testing.T) {
 		"over":           {`{"handled":[90],"failed":[0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,50]}`, false},
 	} {
 		f := Facts{Whole: store.Overview{Now: now}}
-		require.NoError(t, json.Unmarshal([]byte(`{"minute":1000,"series":{"billing":{"failed":[9]},"`+traffic.Saga+`checkout":`+c.series+`}}`), &f.traffic))
+		require.NoError(t, json.Unmarshal([]byte(`{"minute":1000,"series":{"billing":{"failed":[9]},"`+servicestate.TrafficSaga+`checkout":`+c.series+`}}`), &f.traffic))
 		needs := f.ofTimeouts()
 		require.Equal(t, c.rises, len(needs) == 1 && needs[0].Whose == "checkout", name)
 		require.LessOrEqual(t, len(needs), 1, name)

@@ -7,18 +7,17 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/restore/age"
-	"github.com/oncebox/oncebox/internal/restore/backup"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 )
 
 // FindRestore sets Restore.
 func (f *Facts) FindRestore(ctx context.Context, st *roles.Store) (err error) {
-	if whole.CanHold(st) {
-		f.Restore, err = whole.Load(ctx, st)
+	if servicestate.CanHoldRestore(st) {
+		f.Restore, err = servicestate.LoadRestore(ctx, st)
 	}
 	if err == nil && f.Restore.Server != "" {
-		f.backup, _, err = backup.Record.Read(ctx, st.Contracts)
+		f.backup, _, err = servicestate.BackupRecord.Read(ctx, st)
 	}
 	return err
 }

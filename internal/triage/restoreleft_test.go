@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -19,7 +19,7 @@ func TestRestoreLeft_NamesTheConsumersThatNoServiceReplays(t *testing.T) {
 	}
 	messages := store.Settings{Front: "messages"}
 	facts := triage.Facts{
-		Standings: standing.Facts{"of a service": {At: backup}},
+		Standings: servicestate.Standings{"of a service": {At: backup}},
 		Reports: []store.Reported{
 			report("loop", 0, messages), report("loop", time.Minute, messages), report("of a service", 0, messages),
 			report("endpoint", 0, store.Settings{Front: "http"}), report("retired", 0, store.Settings{Front: "messages", Retired: true}),

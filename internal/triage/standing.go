@@ -9,9 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/restore/backup"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/text/plural"
 	"github.com/oncebox/oncebox/store"
 )
@@ -22,11 +21,11 @@ const reportsWithin = 90 * time.Second
 // FindStandings sets Standings, once Whole and Reports are set. It corrects the Behind of each consumer in Whole, for which the store
 // also counts processes that have ended: the sweeper needs that caution, and nobody else does.
 func (f *Facts) FindStandings(ctx context.Context, st *roles.Store) (err error) {
-	if f.Standings, err = standing.Load(ctx, st); err != nil {
+	if f.Standings, err = servicestate.LoadStandings(ctx, st); err != nil {
 		return err
 	}
 	if f.Restore.Replays() {
-		if f.unreplayed, err = backup.Unreplayed(ctx, st, f.Standings); err != nil {
+		if f.unreplayed, err = servicestate.Unreplayed(ctx, st, f.Standings); err != nil {
 			return err
 		}
 	}
@@ -34,7 +33,7 @@ func (f *Facts) FindStandings(ctx context.Context, st *roles.Store) (err error) 
 		one := &f.Whole.Consumers[i]
 		if fact, has := f.Standings[one.Name]; has {
 			if fact.Hears(one.SeenAt); fact.IsOutdatedBy(one.SeenAt) { // it is on a router now
-				fact = standing.Fact{Loss: fact.Loss, Alive: fact.Alive}
+				fact = servicestate.Standing{Loss: fact.Loss, Alive: fact.Alive}
 			}
 			f.Standings[one.Name] = fact
 		}
@@ -123,15 +122,15 @@ func (f Facts) ofStandings() (needs []Need) {
 }
 
 // ofHeld describes the timeouts that wait for a consumer.
-func (f Facts) ofHeld(name string, fact standing.Fact) Need {
+func (f Facts) ofHeld(name string, fact servicestate.Standing) Need {
 	held := fact.Held
 	why := "this consumer has not read up to the deadline"
 	switch finished, _ := fact.HasFinished(held.Since, held.Until); {
 	case f.Pauses.Has(name):
 		why = "this consumer is paused"
-	case held.Cause == standing.InOutbox:
+	case held.Cause == servicestate.InOutbox:
 		why = "their events or answers may still be in the outbox"
-	case held.Cause == standing.InLetter:
+	case held.Cause == servicestate.InLetter:
 		why = "their events may be dead letters of this consumer, which you must redrive or drop"
 	case finished:
 		why = "this consumer has deferred the answer or the event"
@@ -179,8 +178,8 @@ func (f Facts) ofBacklog(name string) []Need {
 	return nil
 }
 
-func isHalfFull(fact standing.Fact) bool { return fact.Filled > 0.5 }
+func isHalfFull(fact servicestate.Standing) bool { return fact.Filled > 0.5 }
 
-func fullness(fact standing.Fact) string {
+func fullness(fact servicestate.Standing) string {
 	return fmt.Sprintf("it takes about %.0f%% of %s", 100*min(fact.Filled, 1), fact.Backlog.Limit)
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -43,10 +43,10 @@ func TestBacklog_NeedsAnOperatorHalfwayToALimit(t *testing.T) {
 		"stopped, on a queue":          {6 * time.Minute, horizon.Standing{Unread: new(int64), Rough: true, Backlog: short}, "no process reads it"},
 		"stopped, and nothing expires": {time.Hour, horizon.Standing{Unread: some, Oldest: now.Add(-2 * time.Hour)}, ""},
 	} {
-		var fact standing.Fact
-		fact.Enter(standing.Look{Standing: c.said, At: now.Add(-c.ago)})
-		fact.SetReader(standing.Reader{ID: "1"}, true)
-		needs := triage.Facts{Whole: store.Overview{Now: now}, Standings: standing.Facts{"billing": fact}}.Needs()
+		var fact servicestate.Standing
+		fact.Enter(servicestate.Look{Standing: c.said, At: now.Add(-c.ago)})
+		fact.SetReader(servicestate.Reader{ID: "1"}, true)
+		needs := triage.Facts{Whole: store.Overview{Now: now}, Standings: servicestate.Standings{"billing": fact}}.Needs()
 		if c.want == "" {
 			require.Empty(t, needs, name)
 			continue

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/money/reconciled"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -15,7 +15,7 @@ func (f *Facts) FindUnbooked(ctx context.Context, st *roles.Store) error {
 	if st.RecordLister == nil || !slices.ContainsFunc(f.Whole.Consumers, func(one store.ConsumerState) bool { return one.Unresolved+one.Stuck > 0 }) {
 		return nil
 	}
-	found, err := reconciled.Load(ctx, st)
+	found, err := servicestate.LoadReconciled(ctx, st)
 	if err == nil {
 		f.Unbooked, err = found.Unbooked(ctx, st.RecordLister)
 	}

@@ -63,6 +63,19 @@ func TestRoles_NoStoreIsPassedAsAny(t *testing.T) {
 	}
 }
 
+func TestRoles_OfABrokerAreLookedUpOnce(t *testing.T) {
+	t.Parallel()
+	lookUp := regexp.MustCompile(`\.\((?:horizon\.\w+|feedback\.Fed|destination\.\w+)\)|\bconnection any\b`)
+	texts := featureSources(t)
+	const home = "internal/contract/deployment/abilities.go"
+	require.Regexp(t, lookUp, texts[home])
+	for file, text := range texts {
+		if all := lookUp.FindAllString(text, -1); len(all) > 0 && file != home {
+			t.Errorf("%s has %q: use the fields of deployment.Abilities", file, all)
+		}
+	}
+}
+
 // Only our own stores know that a rebuild's handler is muted.
 func TestRoles_MessagesAreAppendedThroughPackageRebuild(t *testing.T) {
 	t.Parallel()

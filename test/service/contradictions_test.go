@@ -12,9 +12,9 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/address"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -94,7 +94,7 @@ func TestContradiction_OfARefusalThatHasParkedItsInstanceMovesThatOn(t *testing.
 
 func TestContradiction_OfAContradictionIsUrgent(t *testing.T) {
 	b := setup(t)
-	require.NoError(t, whole.Declare(t.Context(), roles.Of(b.shop().Store()).Contracts, time.Now().Add(-restoredAgo), false))
+	require.NoError(t, servicestate.DeclareRestore(t.Context(), roles.Of(b.shop().Store()), time.Now().Add(-restoredAgo), false))
 	m := marketOn(b)
 	receivesInTx(m, func(context.Context) error { return dedup.Permanent(errors.New("it is gone")) })
 	m.start()

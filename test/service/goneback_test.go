@@ -17,9 +17,9 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/repair"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/address"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/jobs"
@@ -216,7 +216,7 @@ func TestRestore_OneDecisionEndsAllSagasAndNewOrdersNeedNone(t *testing.T) {
 					return len(b.column(`SELECT '' FROM `+b.db.Schema+`.saga WHERE status = 'STUCK' OR status = 'UNKNOWN' AND step = 'first'`)) == 3 &&
 						len(b.column(`SELECT '' FROM `+b.db.Schema+`.saga WHERE status = 'STUCK'`)) == 1
 				})
-				require.NoError(t, whole.End(t.Context(), st.Contracts, time.Now()))
+				require.NoError(t, servicestate.EndRestore(t.Context(), st, time.Now()))
 				_, err = repair.DecideRestoredSagas{Order: asAnn}.Do(t.Context(), st)
 				require.NoError(t, err)
 				b.until("all have ended", func() bool { return len(b.book()) == 4 })

@@ -22,7 +22,8 @@ import (
 	"github.com/oncebox/oncebox/consumer/httpguard"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/restore"
-	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -36,7 +37,7 @@ const restoredAgo = time.Hour
 
 func (s *shop[Tx]) beginRestore() {
 	s.t.Helper()
-	require.NoError(s.t, whole.Declare(s.t.Context(), s.Store().(store.Contracts), time.Now().Add(-restoredAgo), true))
+	require.NoError(s.t, servicestate.DeclareRestore(s.t.Context(), roles.Of(s.Store()), time.Now().Add(-restoredAgo), true))
 }
 
 // endRestore does what the command does.
@@ -44,7 +45,7 @@ func (s *shop[Tx]) endRestore() {
 	s.t.Helper()
 	_, err := s.Store().MoveDue(s.t.Context(), 100)
 	require.NoError(s.t, err)
-	require.NoError(s.t, whole.End(s.t.Context(), s.Store().(store.Contracts), time.Now()))
+	require.NoError(s.t, servicestate.EndRestore(s.t.Context(), roles.Of(s.Store()), time.Now()))
 }
 
 // billAndPay adds a consumer that invoices each order after a delay of as many seconds as it has cents, and one that pays each invoice.
@@ -160,7 +161,7 @@ func TestRestore_HoldsATimeoutWhoseAnswerIsStillToBeReplayed(t *testing.T) {
 	m := startMarket(t, receivesInTx, neverFails)
 	reserve := m.buy("o1")
 	require.NoError(t, m.stop())
-	require.NoError(t, whole.Declare(t.Context(), m.Store().(store.Contracts), time.Now(), true))
+	require.NoError(t, servicestate.DeclareRestore(t.Context(), roles.Of(m.Store()), time.Now(), true))
 	m.exec(`UPDATE ` + m.db.Schema + `.saga_timer SET due_at = '2020-01-01'`)
 
 	m = marketOn(m.bed)
@@ -198,7 +199,7 @@ func TestRestore_HoldsTheRetriesOfTheBackup(t *testing.T) {
 	require.NoError(t, s.stop())
 	fails.Store(false)
 	b.exec(`UPDATE ` + deferred + ` SET due = '2020-01-01'`)
-	require.NoError(t, whole.Declare(t.Context(), s.Store().(store.Contracts), time.Now(), true))
+	require.NoError(t, servicestate.DeclareRestore(t.Context(), roles.Of(s.Store()), time.Now(), true))
 
 	s = deploy()
 	b.until("it is put back", func() bool {
@@ -267,7 +268,7 @@ func noticesItsBrokerAhead(t *testing.T, on broker.Broker) {
 	require.NoError(t, s.stop())
 
 	goBack()
-	require.NoError(t, whole.Declare(t.Context(), s.Store().(store.Contracts), time.Now(), true))
+	require.NoError(t, servicestate.DeclareRestore(t.Context(), roles.Of(s.Store()), time.Now(), true))
 	require.NotContains(t, deploy().needs(), triage.GoneBack)
 }
 
@@ -287,6 +288,6 @@ func TestRestore_ThatNobodyHasBegunIsNoticedInACopyOfTheTables(t *testing.T) {
 	s = copied.deploy(billing)
 	require.Contains(t, s.needs()[triage.GoneBack], "it is a copy")
 	require.NoError(t, s.stop())
-	require.NoError(t, whole.End(t.Context(), s.Store().(store.Contracts), time.Now()))
+	require.NoError(t, servicestate.EndRestore(t.Context(), roles.Of(s.Store()), time.Now()))
 	require.NotContains(t, copied.deploy(billing).needs(), triage.GoneBack)
 }

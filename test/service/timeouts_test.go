@@ -17,9 +17,9 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/address"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -324,7 +324,7 @@ func TestDeadline_DoesNotStopACommandThatHasBegun(t *testing.T) {
 func TestDeadline_DoesNotStopACommandThatARestoreMayHaveLost(t *testing.T) {
 	m := newMarket(t)
 	receivesInTx(m, neverFails)
-	require.NoError(t, whole.Declare(t.Context(), m.Store().(store.Contracts), time.Now().Add(-restoredAgo), false))
+	require.NoError(t, servicestate.DeclareRestore(t.Context(), roles.Of(m.Store()), time.Now().Add(-restoredAgo), false))
 	m.start()
 	reserve := overdue(m.buy("o1"))
 	reserve.Metadata[address.Sent] = time.Now().Add(-2 * restoredAgo).Format(time.RFC3339)

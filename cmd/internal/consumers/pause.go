@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
-	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -57,7 +57,7 @@ func pause(ctx context.Context, s *cli.Session, _ pausing, o cli.Order, args []s
 	case o.Dry:
 		view.State = "would be paused"
 	default:
-		s.Note("after %v no handler of it starts; running ones finish", lifecycle.ObeyedWithin)
+		s.Note("after %v no handler of it starts; running ones finish", servicestate.ObeyedWithin)
 	}
 	parts := []any{view.String(), own.Outlook(own.Now)}
 	if view.Sagas != "" {

@@ -11,7 +11,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/repair/census"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -27,7 +27,7 @@ type positionView struct {
 }
 
 // positionOf returns nil for a consumer that has no fact.
-func positionOf(fact standing.Fact, now time.Time) *positionView {
+func positionOf(fact servicestate.Standing, now time.Time) *positionView {
 	if fact.At.IsZero() && !fact.Loss.Exists() {
 		return nil
 	}

@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
-	"github.com/oncebox/oncebox/internal/contract/lenient"
 	"github.com/oncebox/oncebox/internal/destination"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/outbox/sink/kafka"
 	"github.com/oncebox/oncebox/store"
@@ -106,7 +106,7 @@ func doubtAddress(ctx context.Context, s *cli.Session, ofServices destination.Br
 	if keeper != nil {
 		if all, err := keeper.Contracts(ctx); err != nil {
 			return err
-		} else if lenient.AllStrict(all) {
+		} else if servicestate.AllStrict(all) {
 			return doubt
 		}
 	}

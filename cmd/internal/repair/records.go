@@ -10,8 +10,8 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/money/reconciled"
 	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/text/mask"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -145,7 +145,7 @@ func listRecordsCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		found, err := reconciled.Load(ctx, s.Roles())
+		found, err := servicestate.LoadReconciled(ctx, s.Roles())
 		if err != nil {
 			return err
 		}
@@ -177,7 +177,7 @@ func showRecordCommand() *cobra.Command {
 		if err != nil {
 			return of.Explain(ctx, s, args, err)
 		}
-		found, err := reconciled.Load(ctx, s.Roles())
+		found, err := servicestate.LoadReconciled(ctx, s.Roles())
 		if err != nil {
 			return err
 		}
@@ -225,7 +225,7 @@ func showRecordCommand() *cobra.Command {
 }
 
 // fullViewOf adds what is known of a record outside it.
-func fullViewOf(ctx context.Context, s *cli.Session, one store.RecordState, found reconciled.Findings) recordView {
+func fullViewOf(ctx context.Context, s *cli.Session, one store.RecordState, found servicestate.Reconciled) recordView {
 	view := viewOfRecord(one)
 	view.Saga = cmp.Or(view.Saga, triage.InstanceOfCommand(ctx, s.Roles(), one))
 	if found.IsPaid(one) {

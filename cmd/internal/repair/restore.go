@@ -10,7 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/repair"
-	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -98,7 +98,7 @@ func endRestoreCommand() *cobra.Command {
 	}
 	return cli.Changes(command, func(ctx context.Context, s *cli.Session, _ restoringStore, o cli.Order, _ []string) error {
 		ended, err := cli.Perform(ctx, s, repair.EndRestore{Order: orderOf(o)}, o.Dry)
-		if !o.Dry && err == nil || errors.Is(err, whole.ErrNotOpen) {
+		if !o.Dry && err == nil || errors.Is(err, servicestate.ErrNoRestore) {
 			defer noteRestoredSagas(ctx, s)
 		}
 		switch {

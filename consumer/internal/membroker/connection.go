@@ -16,7 +16,6 @@ import (
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/memlog"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/outbox"
 )
 
@@ -34,8 +33,8 @@ type connection struct {
 }
 
 var (
-	_ whole.Positioned  = (*connection)(nil)
-	_ destination.Named = (*connection)(nil)
+	_ horizon.Positioned = (*connection)(nil)
+	_ destination.Named  = (*connection)(nil)
 )
 
 // Connect returns the connection of a service, or [memlog.ErrAway].

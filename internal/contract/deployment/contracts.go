@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
@@ -50,7 +50,7 @@ func readContracts(ctx context.Context, st *roles.Store, withReports bool) (all 
 	}
 	var stored []store.Contract
 	if keeper := st.Contracts; keeper != nil {
-		if stored, all.unkept = keeper.Contracts(ctx); all.unkept != nil && !note.IsUnprepared(all.unkept) {
+		if stored, all.unkept = keeper.Contracts(ctx); all.unkept != nil && !servicestate.IsUnprepared(all.unkept) {
 			return all, all.unkept
 		}
 	}
@@ -68,7 +68,7 @@ func (all *contracts) decode(rows []store.Contract) error {
 	damaged := func(row store.Contract, err error) error {
 		return fmt.Errorf("%s: its stored contract is damaged: %w", mistake.Consumer(row.Consumer), err)
 	}
-	consumers, records := note.Split(rows)
+	consumers, records := servicestate.SplitContracts(rows)
 	all.records = records
 	for _, row := range consumers {
 		if err := json.Unmarshal(row.Terms, all.of(row.Consumer)); err != nil {
@@ -77,8 +77,8 @@ func (all *contracts) decode(rows []store.Contract) error {
 		all.revisions[row.Consumer] = row.Revision
 	}
 	for _, row := range records {
-		all.knowsBroker = all.knowsBroker || row.Consumer == note.Outbox
-		if name, ok := strings.CutPrefix(row.Consumer, note.Outset); ok {
+		all.knowsBroker = all.knowsBroker || row.Consumer == servicestate.NameOutbox
+		if name, ok := strings.CutPrefix(row.Consumer, servicestate.NameOutset); ok {
 			began, _, err := outsetOf(name).Find(records)
 			if err != nil {
 				return damaged(row, err)

@@ -31,8 +31,8 @@ type Deployment struct {
 	Store, Apart *roles.Store
 	// Consumers are those with a subscription of the service's.
 	Consumers []*Consumer
-	// OnQueues means that the broker gives each message to only one of its readers.
-	OnQueues bool
+	// Broker is what the service's broker can do.
+	Broker Abilities
 	// Firsts has a value if a consumer has had the first message of a type.
 	Firsts <-chan struct{}
 	Logger *slog.Logger

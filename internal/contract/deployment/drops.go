@@ -8,12 +8,10 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/deadline"
-	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -50,7 +48,7 @@ func (r *Deployment) FollowDrops(ctx context.Context) {
 		of := c.Lineage.Load()
 		return of != nil && len(of.Earlier) > 0 && of.Until.IsZero()
 	}
-	for slices.ContainsFunc(r.Consumers, isOpen) && deadline.Sleep(ctx, standing.BusyEvery) {
+	for slices.ContainsFunc(r.Consumers, isOpen) && deadline.Sleep(ctx, servicestate.BusyEvery) {
 		asking, cancel := context.WithTimeout(ctx, askTimeout)
 		for _, one := range r.Consumers {
 			if isOpen(one) {
@@ -62,7 +60,7 @@ func (r *Deployment) FollowDrops(ctx context.Context) {
 }
 
 // readAllDrops reads the drops for each rebuild in a state, before that is obeyed.
-func (r *Deployment) readAllDrops(ctx context.Context, st *roles.Store, state lifecycle.State) (err error) {
+func (r *Deployment) readAllDrops(ctx context.Context, st *roles.Store, state servicestate.Lifecycle) (err error) {
 	for _, one := range r.Consumers {
 		isResumed := one.Gate.IsClosed() && state.Paused[one.Name].IsZero()
 		if one.Lineage.Load() == nil || isResumed {
@@ -83,18 +81,18 @@ func (c *Consumer) readDrops(ctx context.Context, st *roles.Store, of *rebuild.L
 	for _, name := range of.Earlier {
 		entries, err := trailSince(ctx, st.Auditing, name, d.newest[name])
 		if err != nil {
-			return note.UnlessUnprepared(err)
+			return servicestate.UnlessUnprepared(err)
 		}
 		if len(entries) == 0 {
 			continue
 		}
-		earlier, err := lifecycle.ContractOf(ctx, st.Lifecycle, name) // a retirement saves it before it drops
+		earlier, err := servicestate.ContractOf(ctx, st.Lifecycle, name) // a retirement saves it before it drops
 		if err != nil {
 			return err
 		}
 		isRetiredMeanwhile := c.outset != nil && !earlier.Retired.Before(c.outset.Decided)
 		if err := d.spareLetters(ctx, st, name, entries); err != nil {
-			return note.UnlessUnprepared(err)
+			return servicestate.UnlessUnprepared(err)
 		}
 		for _, one := range entries {
 			if !isRetiredMeanwhile || one.At.Before(earlier.Retired) {

@@ -11,9 +11,8 @@ import (
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/repair"
-	"github.com/oncebox/oncebox/internal/restore/backup"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 )
 
 // After a failover, each consumer is rewound as for a restore, and reads again what it had acked. If all of that has its claims, nothing
@@ -34,7 +33,7 @@ const (
 type server struct {
 	home    atomic.Pointer[string] // nil unless the store has timelines
 	checked time.Time              // when the last failover was noticed that this process has dealt with
-	state   whole.State            // the last that it has seen
+	state   servicestate.Restore   // the last that it has seen
 }
 
 // errMoved keeps a look from saving a place that is past lost messages.
@@ -42,12 +41,12 @@ var errMoved = errors.New("the store has another server, which is still to be ch
 
 // NoteServer is for the start. Call it before anything else is saved.
 func (r *Deployment) NoteServer(ctx context.Context) error {
-	if home := whole.HomeOf(ctx, r.Store); whole.HasTimeline(home) {
+	if home := servicestate.HomeOf(ctx, r.Store); servicestate.HasTimeline(home) {
 		r.server.home.Store(&home)
 		for _, one := range r.Consumers {
 			one.watchedBy = r
 		}
-		return backup.NoteFailover(ctx, r.Store, false)
+		return servicestate.NoteFailover(ctx, r.Store, false)
 	}
 	return nil
 }
@@ -60,13 +59,12 @@ func (c *Consumer) HasMoved(ctx context.Context) bool {
 func (r *Deployment) hasMoved(ctx context.Context, st *roles.Store) bool {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
-	_, rewinds := r.positions.broker.(whole.Positioned)
 	home := r.server.home.Load()
-	return rewinds && home != nil && *home != whole.HomeOf(ctx, st)
+	return r.Broker.Positioned != nil && home != nil && *home != servicestate.HomeOf(ctx, st)
 }
 
 // WatchServer deals with each change of the store's server, until ctx ends. notice looks for the signs of a restore.
-func (r *Deployment) WatchServer(ctx context.Context, connection any, notice func(context.Context)) {
+func (r *Deployment) WatchServer(ctx context.Context, notice func(context.Context)) {
 	st := cmp.Or(r.Apart, r.Store)
 	for r.server.home.Load() != nil && deadline.Sleep(ctx, serverEvery) {
 		home, err := r.followServer(ctx, st, notice)
@@ -78,11 +76,11 @@ func (r *Deployment) WatchServer(ctx context.Context, connection any, notice fun
 		if cancel(); err != nil {
 			continue
 		}
-		if state, _ := whole.Find(all.records); state != r.server.state {
+		if state, _ := servicestate.FindRestore(all.records); state != r.server.state {
 			r.server.state = state
-			whole.Outdate()
+			servicestate.OutdateWatches()
 		}
-		if r.checkFailover(ctx, all, connection) == nil {
+		if r.checkFailover(ctx, all) == nil {
 			r.server.home.Store(&home)
 		}
 	}
@@ -92,15 +90,15 @@ func (r *Deployment) WatchServer(ctx context.Context, connection any, notice fun
 func (r *Deployment) followServer(ctx context.Context, st *roles.Store, notice func(context.Context)) (home string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
-	if home = whole.HomeOf(ctx, st); !whole.HasTimeline(home) {
+	if home = servicestate.HomeOf(ctx, st); !servicestate.HasTimeline(home) {
 		return "", errMoved
 	} else if home == *r.server.home.Load() {
 		return home, nil
 	}
-	if err := backup.NoteFailover(ctx, st, true); err != nil {
+	if err := servicestate.NoteFailover(ctx, st, true); err != nil {
 		return "", err
 	}
-	isSame, err := whole.Follow(ctx, st, home)
+	isSame, err := servicestate.FollowHome(ctx, st, home)
 	if err == nil && !isSame {
 		notice(ctx)
 	}
@@ -108,13 +106,12 @@ func (r *Deployment) followServer(ctx context.Context, st *roles.Store, notice f
 }
 
 // checkFailover rewinds the consumers for the last failover, unless that has been done.
-func (r *Deployment) checkFailover(ctx context.Context, all contracts, connection any) error {
-	noted, _, err := backup.Record.Find(all.records)
+func (r *Deployment) checkFailover(ctx context.Context, all contracts) error {
+	noted, _, err := servicestate.BackupRecord.Find(all.records)
 	if err != nil || noted.Timeline == "" || noted.For.Equal(r.server.checked) || r.StoreNow().Sub(noted.For) > rewindWithin {
 		return err
 	}
-	log, _ := connection.(horizon.Log)
-	_, isOutside := connection.(whole.Positioned)
+	log := r.Broker.Log
 	var able []*Consumer
 	for _, one := range r.Consumers {
 		place, isKnown := noted.Places[one.Name]
@@ -124,7 +121,7 @@ func (r *Deployment) checkFailover(ctx context.Context, all contracts, connectio
 		case place.Topic != "" && place.Topic != one.Terms.Topic:
 		case place.Rewound:
 			r.expectAcked(one, noted.For, place)
-		case log == nil, !isOutside, place.To.Offsets == nil, one.Observes, one.SharesGroup, !otherKeys.IsZero() && !otherKeys.Before(place.To.Time):
+		case log == nil, r.Broker.Positioned == nil, place.To.Offsets == nil, one.Observes, one.SharesGroup, !otherKeys.IsZero() && !otherKeys.Before(place.To.Time):
 			err = errors.Join(err, r.leaveUnchecked(ctx, one, noted.For, errors.New("its broker or its settings don't let it read its last messages again")))
 		default:
 			able = append(able, one)
@@ -134,7 +131,7 @@ func (r *Deployment) checkFailover(ctx context.Context, all contracts, connectio
 		}
 	}
 	if len(able) > 0 { // the replica may not know all processes
-		err = errors.Join(err, whole.Check(ctx, r.Store.Contracts, spreadWithin+checkWithin))
+		err = errors.Join(err, servicestate.CheckFailover(ctx, r.Store, spreadWithin+checkWithin))
 		deadline.Sleep(ctx, min(max(spreadWithin-r.StoreNow().Sub(noted.For), stopWithin), spreadWithin))
 	}
 	for _, one := range able {
@@ -162,14 +159,14 @@ func (r *Deployment) checkNewcomer(ctx context.Context, log horizon.Log, c *Cons
 	if _, err := log.Position(asking, c.Terms.Group, c.Terms.Topic, time.Time{}); errors.Is(err, horizon.ErrHasPosition) {
 		return r.leaveUnchecked(ctx, c, noticed, errors.New("its group has a position, and the database does not know it"))
 	}
-	return r.changePlace(ctx, c, noticed, func(place *backup.Place) { place.Rewound = true })
+	return r.changePlace(ctx, c, noticed, func(place *servicestate.Place) { place.Rewound = true })
 }
 
 // leaveUnchecked tells operators that a consumer can't know what a failover has lost.
 func (r *Deployment) leaveUnchecked(ctx context.Context, c *Consumer, noticed time.Time, why error) error {
 	c.Logger.WarnContext(ctx, "the database has failed over, and this consumer can't check whether acked messages were lost", "consumer", c.Name, "why", why.Error(),
 		"next", "if the replica was asynchronous, stop the services, and run "+repair.Mention(repair.BeginRestore{}))
-	return r.changePlace(ctx, c, noticed, func(place *backup.Place) { place.Rewound, place.Unchecked = true, true })
+	return r.changePlace(ctx, c, noticed, func(place *servicestate.Place) { place.Rewound, place.Unchecked = true, true })
 }
 
 // noteAcked stores how far a group has come, before a rewind hides that.
@@ -178,7 +175,7 @@ func (r *Deployment) noteAcked(ctx context.Context, log horizon.Log, c *Consumer
 	if err != nil || found.Unread == nil {
 		return err
 	}
-	return r.changePlace(ctx, c, noticed, func(place *backup.Place) {
+	return r.changePlace(ctx, c, noticed, func(place *servicestate.Place) {
 		for partition, next := range place.Acked { // an earlier try may have rewound it
 			found.Mark.Next[partition] = max(found.Mark.Next[partition], next)
 		}
@@ -187,10 +184,10 @@ func (r *Deployment) noteAcked(ctx context.Context, log horizon.Log, c *Consumer
 }
 
 // expectAcked lets the engine of a consumer recognise the messages that it reads again.
-func (r *Deployment) expectAcked(c *Consumer, noticed time.Time, place backup.Place) {
+func (r *Deployment) expectAcked(c *Consumer, noticed time.Time, place servicestate.Place) {
 	c.Recheck.Store(&feedback.Recheck{Acked: place.Acked, Noticed: noticed, Spread: spreadWithin, Lose: func(ctx context.Context) error {
-		isNews, err := backup.Lose(ctx, r.Apart.Contracts, noticed)
-		if whole.Outdate(); isNews {
+		isNews, err := servicestate.BeginAfterFailover(ctx, r.Apart, noticed)
+		if servicestate.OutdateWatches(); isNews {
 			c.Logger.ErrorContext(ctx, "the failover has lost writes: acked messages are handled again, and payments are held as after a restore",
 				"consumer", c.Name, "next", repair.Name(repair.DryRun{Of: repair.EndRestore{}}))
 		}

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/store"
 )
@@ -17,7 +17,7 @@ import (
 
 // Follow passes each change on to the consumers, until ctx ends.
 func (r *Deployment) Follow(ctx context.Context) {
-	for r.follows && lifecycle.AwaitChange(ctx, r.Store.Lifecycle, r.obeyed) {
+	for r.follows && servicestate.AwaitLifecycle(ctx, r.Store.Lifecycle, r.obeyed) {
 		r.FollowOnce(ctx)
 	}
 }
@@ -34,9 +34,9 @@ func (r *Deployment) FollowOnce(ctx context.Context) {
 }
 
 func (r *Deployment) followOn(ctx context.Context, st *roles.Store) error {
-	reading, cancel := context.WithTimeout(ctx, lifecycle.ObeyedWithin)
+	reading, cancel := context.WithTimeout(ctx, servicestate.ObeyedWithin)
 	defer cancel()
-	state, err := lifecycle.Read(reading, st.Lifecycle)
+	state, err := servicestate.ReadLifecycle(reading, st)
 	if err == nil {
 		err = r.readAllDrops(reading, st, state)
 	}
@@ -46,7 +46,7 @@ func (r *Deployment) followOn(ctx context.Context, st *roles.Store) error {
 	return err
 }
 
-func (r *Deployment) obey(ctx context.Context, state lifecycle.State) {
+func (r *Deployment) obey(ctx context.Context, state servicestate.Lifecycle) {
 	r.obeyed = state.Revision
 	for _, one := range r.Consumers {
 		if !one.Observes {
@@ -65,7 +65,7 @@ func (r *Deployment) obey(ctx context.Context, state lifecycle.State) {
 }
 
 // refusePaused is for a process that would handle the messages of a paused consumer.
-func (r *Deployment) refusePaused(state lifecycle.State) (err error) {
+func (r *Deployment) refusePaused(state servicestate.Lifecycle) (err error) {
 	for _, one := range r.Consumers {
 		if _, paused := state.Paused[one.Name]; paused {
 			err = errors.Join(err, fmt.Errorf("%s: is paused, which neither a function nor this broker can obey: first run %s",

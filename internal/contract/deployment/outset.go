@@ -8,11 +8,10 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/horizon"
-	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/rebuild"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/store"
 )
@@ -40,7 +39,9 @@ func (o Outset) Setting() string {
 	return ""
 }
 
-func outsetOf(consumer string) note.Name[outset] { return note.Name[outset](note.Outset + consumer) }
+func outsetOf(consumer string) servicestate.Record[outset] {
+	return servicestate.Record[outset](servicestate.NameOutset + consumer)
+}
 
 // outset is how a consumer has begun.
 //
@@ -54,49 +55,47 @@ type outset struct {
 	Decided time.Time `json:"decided"`
 	// Lineage is nil unless it is a rebuild.
 	Lineage *rebuild.Lineage `json:"lineage,omitempty"`
-	// Sender is as in [rebuild.Lineage]. It is kept here, since release d158059e would drop it from the state of package lifecycle.
+	// Sender is as in [rebuild.Lineage]. It is kept here, since release d158059e would drop it from the record of the lifecycle.
 	Sender string `json:"sender,omitempty"`
 }
 
-// Begin sets the Position, Gate and Lineage of each consumer. Call it before SignAll. connection is that of the broker, or nil if nothing
-// runs between messages. A new rebuild waits here until running processes know of it.
-func (r *Deployment) Begin(ctx context.Context, connection any) error {
+// Begin sets the Position, Gate and Lineage of each consumer. Call it before SignAll.
+// A new rebuild waits here until running processes know of it.
+func (r *Deployment) Begin(ctx context.Context) error {
 	if len(r.Consumers) == 0 {
 		return nil
 	}
-	err := r.begin(ctx, connection)
+	err := r.begin(ctx)
 	if err == nil {
-		err = r.rewindAll(ctx, connection)
+		err = r.rewindAll(ctx)
 	}
-	if err == nil && connection != nil && r.server.home.Load() != nil {
+	if err == nil && r.Broker.Runs && r.server.home.Load() != nil {
 		var all contracts
 		if all, _, err = r.readAt(ctx, r.Store, false); err == nil {
-			err = r.checkFailover(ctx, all, connection)
+			err = r.checkFailover(ctx, all)
 		}
 	}
 	if err == nil {
-		r.beginLooking(ctx, connection)
+		r.beginLooking(ctx)
 	}
 	return err
 }
 
-func (r *Deployment) begin(ctx context.Context, connection any) error {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout+lifecycle.ObeyedWithin)
+func (r *Deployment) begin(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout+servicestate.ObeyedWithin)
 	defer cancel()
-	all, now, err := r.settleOutsets(ctx, connection)
-	role := r.Store.Lifecycle
-	if err != nil || role == nil || all.unkept != nil {
+	all, now, err := r.settleOutsets(ctx)
+	if err != nil || r.Store.Lifecycle == nil || all.unkept != nil {
 		return err
 	}
-	state, err := lifecycle.Change(ctx, role, func(s lifecycle.State) { r.enterRebuilds(s, all, now) }, role.SaveContract)
+	state, err := servicestate.ChangeLifecycle(ctx, r.Store, func(s servicestate.Lifecycle) { r.enterRebuilds(s, all, now) })
 	if err != nil {
 		return mistake.Within("database", err)
 	}
 	if err := r.refuseReplaced(state, all); err != nil {
 		return err
 	}
-	broker, can := connection.(horizon.Pausable)
-	if r.follows = can; !can {
+	if r.follows = r.Broker.Pausable != nil; !r.follows {
 		return r.refusePaused(state)
 	}
 	if err := r.readAllDrops(ctx, r.Store, state); err != nil {
@@ -106,7 +105,7 @@ func (r *Deployment) begin(ctx context.Context, connection any) error {
 	var wait time.Duration
 	for _, one := range r.Consumers {
 		asking, cancel := context.WithTimeout(ctx, noticeWithin)
-		one.backlog = broker.Backlog(asking, one.Terms.Topic)
+		one.backlog = r.Broker.Pausable.Backlog(asking, one.Terms.Topic)
 		cancel()
 		wait = max(wait, one.announceRebuild(ctx, state, now))
 	}
@@ -115,7 +114,7 @@ func (r *Deployment) begin(ctx context.Context, connection any) error {
 }
 
 // settleOutsets returns the contracts with the outset of each consumer that asks for one.
-func (r *Deployment) settleOutsets(ctx context.Context, connection any) (all contracts, now time.Time, err error) {
+func (r *Deployment) settleOutsets(ctx context.Context) (all contracts, now time.Time, err error) {
 	if all, now, err = r.readAt(ctx, r.Store, true); err == nil {
 		r.replay, err = replayIn(all)
 	}
@@ -124,10 +123,10 @@ func (r *Deployment) settleOutsets(ctx context.Context, connection any) (all con
 	}
 	var wrong []error
 	for _, one := range r.Consumers {
-		if seen := all.of(one.Name).Seen(); connection != nil && !seen.IsZero() {
+		if seen := all.of(one.Name).Seen(); r.Broker.Runs && !seen.IsZero() {
 			one.caughtUp = time.Now().Add(min(now.Sub(seen), mostCatchUp))
 		}
-		err := r.decideOutset(ctx, all, one, connection, now)
+		err := r.decideOutset(ctx, all, one, now)
 		if errors.Is(err, store.ErrConflict) || errors.Is(err, horizon.ErrHasPosition) { // another process may have been faster
 			if fresh, failed := readContracts(ctx, r.Store, false); failed == nil && fresh.outsets[one.Name] != nil {
 				all.outsets[one.Name], err = fresh.outsets[one.Name], nil
@@ -145,10 +144,9 @@ var errNoLog = errors.New("this broker keeps no log of what was read, as Kafka, 
 	"and the client of a program's own loop decides where that begins")
 
 // decideOutset stores the outset of a consumer, if it is new and asks for one.
-func (r *Deployment) decideOutset(ctx context.Context, all contracts, d *Consumer, connection any, now time.Time) (err error) {
+func (r *Deployment) decideOutset(ctx context.Context, all contracts, d *Consumer, now time.Time) (err error) {
 	asked, stored := d.Outset, all.outsets[d.Name]
-	log, hasLog := connection.(horizon.Log)
-	keeper := r.Store.Contracts
+	log := r.Broker.Log
 	_, observed := all.observers[d.Name]
 	hasRun := stored != nil || observed || all.of(d.Name).Last() != nil || all.of(d.Name).IsSigned()
 	// A service that has run on the backup before the restore was begun may have taken the group of a lost first start for an older one.
@@ -157,7 +155,7 @@ func (r *Deployment) decideOutset(ctx context.Context, all contracts, d *Consume
 	switch {
 	case asked.Setting() == "":
 		return nil
-	case !hasLog:
+	case log == nil:
 		return errNoLog
 	case all.unkept != nil:
 		return fmt.Errorf("can't be stored: %w", all.unkept)
@@ -198,7 +196,7 @@ func (r *Deployment) decideOutset(ctx context.Context, all contracts, d *Consume
 	if isMisled {
 		_, revision, _ = outsetOf(d.Name).Find(all.records) // it has been decoded
 	}
-	if err := outsetOf(d.Name).Save(ctx, keeper, *made, revision); err != nil {
+	if err := outsetOf(d.Name).Save(ctx, r.Store, *made, revision); err != nil {
 		return err
 	}
 	if all.outsets[d.Name] = made; keeps {

@@ -12,14 +12,13 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/bell"
-	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -37,8 +36,7 @@ const (
 // positions is what a process needs to keep the facts of its consumers.
 type positions struct {
 	broker  horizon.Watched // nil if it can't tell, or the store keeps no facts
-	hasLog  bool            // so the broker can tell up to when a consumer has finished
-	process standing.Reader
+	process servicestate.Reader
 	began   sync.Once     // sets that time of process
 	due     chan reading  // has a value if a look is due at once
 	wanted  chan struct{} // has a value if a timeout waits for a look at a consumer
@@ -66,18 +64,18 @@ const (
 )
 
 // beginLooking takes the first look. Its failure stops no start: the subscribers wait for their broker.
-func (r *Deployment) beginLooking(ctx context.Context, connection any) {
+func (r *Deployment) beginLooking(ctx context.Context) {
 	p := &r.positions
-	p.broker, _ = connection.(horizon.Watched)
+	p.broker = r.Broker.Watched
 	p.process.ID, p.due = rand.Text()[:8], make(chan reading, 1)
 	p.wanted, p.looked = make(chan struct{}, 1), bell.New()
 	p.asking = make(chan struct{}, 1)
 	p.process.Host, _ = os.Hostname() // it is only shown
-	if _, p.hasLog = connection.(horizon.Log); p.hasLog {
+	if r.Broker.Log != nil {
 		r.look(ctx, r.Store, starting, reading{}, r.Consumers...)
 	}
 	for _, one := range r.Consumers {
-		if role := one.links.known; p.broker != nil && !p.hasLog && (role.Answers || role.Events) {
+		if role := one.links.known; p.broker != nil && r.Broker.Log == nil && (role.Answers || role.Events) {
 			one.Intake = new(feedback.Intake)
 		}
 	}
@@ -108,7 +106,7 @@ func (r *Deployment) KeepPositions(ctx context.Context) {
 			continue
 		}
 		facts := r.look(ctx, r.Apart, running, read, r.Consumers...)
-		busy, again = min(2*busy, standing.BusyEvery), nil
+		busy, again = min(2*busy, servicestate.BusyEvery), nil
 		for _, one := range r.Consumers {
 			fact := facts[one.Name]
 			if !fact.IsIdle() || len(fact.Readers) > 1 || busy <= 4*time.Second { // others may have started with this one
@@ -124,7 +122,7 @@ func (r *Deployment) KeepPositions(ctx context.Context) {
 	}
 }
 
-func (c *Consumer) tellProgress(ctx context.Context, fact standing.Fact) (caughtUp bool) {
+func (c *Consumer) tellProgress(ctx context.Context, fact servicestate.Standing) (caughtUp bool) {
 	if fact.Loss.Exists() {
 		c.Logger.WarnContext(ctx, "rebuild has lost messages, so its read model is incomplete", "consumer", c.Name, "next", "see "+repair.Mention(repair.ListConsumers{}))
 		return false
@@ -144,8 +142,8 @@ func (r *Deployment) LookAtGap(ctx context.Context, c *Consumer) bool {
 }
 
 // look updates the facts of consumers, and returns those for which that has worked. The consumers report an outage.
-func (r *Deployment) look(ctx context.Context, st *roles.Store, why occasion, read reading, consumers ...*Consumer) standing.Facts {
-	facts := make(standing.Facts)
+func (r *Deployment) look(ctx context.Context, st *roles.Store, why occasion, read reading, consumers ...*Consumer) servicestate.Standings {
+	facts := make(servicestate.Standings)
 	if r.positions.broker == nil {
 		return facts
 	}
@@ -188,25 +186,25 @@ func (r *Deployment) look(ctx context.Context, st *roles.Store, why occasion, re
 func (r *Deployment) noteFailure(ctx context.Context, st *roles.Store, c *Consumer, now time.Time) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	_, _, _ = standing.Of(c.Name).Change(ctx, st.Contracts, func(f *standing.Fact) error { f.Fail(r.positions.process, now); return nil }) // the next look tries again
+	_, _, _ = servicestate.StandingOf(c.Name).Change(ctx, st, func(f *servicestate.Standing) error { f.Fail(r.positions.process, now); return nil }) // the next look tries again
 }
 
 // lookAt asks the broker about one consumer, stores its fact, and adds that to facts. all were read at the time now.
-func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, c *Consumer, all contracts, now time.Time, facts standing.Facts) error {
+func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, c *Consumer, all contracts, now time.Time, facts servicestate.Standings) error {
 	if all.unkept != nil {
 		return all.unkept
 	}
-	fact, revision, err := standing.Of(c.Name).Find(all.records)
+	fact, revision, err := servicestate.StandingOf(c.Name).Find(all.records)
 	if err != nil {
 		return err
 	}
 	r.positions.began.Do(func() { r.positions.process.Began = now })
-	look, process := standing.Look{At: now, Paused: c.Gate.IsClosed()}, r.positions.process
+	look, process := servicestate.Look{At: now, Paused: c.Gate.IsClosed()}, r.positions.process
 	process.Beats = why == running && c == r.Consumers[0]
 	seen, isSame := all.of(c.Name).Seen(), fact.Topic == c.Terms.Topic && fact.Group == c.Terms.Group
 	switch {
 	case !isSame, why == starting && fact.IsOutdatedBy(seen):
-		fact = standing.Fact{Topic: c.Terms.Topic, Group: c.Terms.Group, Loss: fact.Loss, Sagas: fact.Sagas, Remade: fact.Remade && isSame}
+		fact = servicestate.Standing{Topic: c.Terms.Topic, Group: c.Terms.Group, Loss: fact.Loss, Sagas: fact.Sagas, Remade: fact.Remade && isSame}
 		look.KeptUp = now.Sub(seen) < deployedWithin
 	case why == running && fact.Paused == look.Paused && !process.Beats && c.Intake == nil && fact.Serves(process, now):
 		facts[c.Name] = fact
@@ -235,13 +233,13 @@ func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, 
 	gap := fact.Enter(look)
 	fact.SetReader(process, why != starting && why != stopped)
 	fact.Sagas = c.sagas(fact.Sagas, now)
-	err = standing.Of(c.Name).Save(ctx, st.Contracts, fact, revision)
-	if lost := (standing.Loss{Count: gap.Count, Remade: gap.Remade, Where: gap.Where}); lost.String() != "" && !errors.Is(err, store.ErrConflict) {
+	err = servicestate.StandingOf(c.Name).Save(ctx, st, fact, revision)
+	if lost := (servicestate.Loss{Count: gap.Count, Remade: gap.Remade, Where: gap.Where}); lost.String() != "" && !errors.Is(err, store.ErrConflict) {
 		r.positions.told.Log(ctx, c.Logger, slog.LevelError, c.Name, "messages are lost: the broker has deleted them before their ack", "consumer", c.Name,
 			"topic", c.Terms.Topic, "what", lost.String(), "next", "have them sent again, and run "+repair.Mention(repair.AcknowledgeLoss{}))
 	}
 	if err == nil {
 		facts[c.Name] = fact
 	}
-	return note.UnlessUnprepared(err)
+	return servicestate.UnlessUnprepared(err)
 }

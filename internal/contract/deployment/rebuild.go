@@ -11,10 +11,9 @@ import (
 
 	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/horizon"
-	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/internal/restore"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/store"
 )
@@ -69,7 +68,7 @@ func (r *Deployment) planRebuild(ctx context.Context, all contracts, d *Consumer
 // has acked the topic, or zero if the broker does not tell.
 func findBeginning(ctx context.Context, all contracts, name string, log horizon.Log, own contract.Terms) (lost string, finished time.Time, err error) {
 	topic := own.Topic
-	fact, _, err := standing.Of(name).Find(all.records)
+	fact, _, err := servicestate.StandingOf(name).Find(all.records)
 	if err != nil {
 		return "", finished, err
 	}
@@ -82,7 +81,7 @@ func findBeginning(ctx context.Context, all contracts, name string, log horizon.
 		had = last.At.Add(time.Minute)
 	}
 	if fact.Topic != topic {
-		fact = standing.Fact{}
+		fact = servicestate.Standing{}
 	}
 	if lost, err = log.Lost(ctx, topic, had); err != nil {
 		return "", finished, err
@@ -95,7 +94,7 @@ func findBeginning(ctx context.Context, all contracts, name string, log horizon.
 		lost = cmp.Or(lost, horizon.Remade)
 	}
 	if last := all.of(name).Last(); last != nil && last.Group != "" {
-		look := standing.Look{At: last.Seen}
+		look := servicestate.Look{At: last.Seen}
 		if look.Standing, err = log.Standing(ctx, last.Group, topic, fact.Mark); err == nil { // a retired group may be forbidden by now
 			fact.Enter(look)
 		}
@@ -110,7 +109,7 @@ func mayRebuild(earlier *contract.Contract, d *Consumer, now time.Time) error {
 		return errors.New("is leased, and its calls would be made again")
 	case last.Topic != "" && !last.ReadsAs(d.Terms):
 		return fmt.Errorf("reads another topic, %q", last.Topic)
-	case earlier.Retired.IsZero() && !d.Outset.Republish && lifecycle.MayPause(earlier, now) != nil:
+	case earlier.Retired.IsZero() && !d.Outset.Republish && servicestate.MayPause(earlier, now) != nil:
 		return errors.New("would not notice the rebuild, so both could publish an event: first run it in a service of this release, or retire it")
 	}
 	return nil
@@ -156,7 +155,7 @@ func (r *Deployment) lineageAfter(ctx context.Context, all contracts, name strin
 }
 
 // lineageIn returns nil unless the consumer is a rebuild, or has one.
-func (c *Consumer) lineageIn(state lifecycle.State) *rebuild.Lineage {
+func (c *Consumer) lineageIn(state servicestate.Lifecycle) *rebuild.Lineage {
 	found := state.LineageOf(c.Name)
 	if found != nil && c.outset != nil {
 		found.Sender = c.outset.Sender
@@ -169,7 +168,7 @@ const rebuildLasts = 24 * time.Hour
 
 // enterRebuilds adds the rebuilds of this deployment to the state, and ends those that are over. They stay there, since an old message may
 // still be unread, deferred or a dead letter.
-func (r *Deployment) enterRebuilds(s lifecycle.State, all contracts, now time.Time) {
+func (r *Deployment) enterRebuilds(s servicestate.Lifecycle, all contracts, now time.Time) {
 	isRetired := func(name string) bool { return r.named(name) == nil && !all.of(name).Retired.IsZero() }
 	mayRun := func(name string) bool { return r.named(name) != nil || !isRetired(name) && all.of(name).Last() != nil }
 	for name, one := range s.Rebuilds {
@@ -194,7 +193,7 @@ func (r *Deployment) enterRebuilds(s lifecycle.State, all contracts, now time.Ti
 		began := all.outsets[one.Name]
 		s.Spare(one.Name, began.Decided.Add(rebuildLasts))
 		if _, has := s.Rebuilds[one.Name]; !has && !one.Outset.Republish {
-			s.Rebuilds[one.Name] = lifecycle.Rebuild{Lineage: *began.Lineage, Joined: now}
+			s.Rebuilds[one.Name] = servicestate.Rebuild{Lineage: *began.Lineage, Joined: now}
 		}
 	}
 }
@@ -212,7 +211,7 @@ func (all contracts) endOf(names []string, now time.Time) (end time.Time) {
 }
 
 // refuseReplaced is for a retired consumer that comes back after its rebuild has gone on alone.
-func (r *Deployment) refuseReplaced(s lifecycle.State, all contracts) (err error) {
+func (r *Deployment) refuseReplaced(s servicestate.Lifecycle, all contracts) (err error) {
 	for _, one := range r.Consumers {
 		for name, later := range s.Rebuilds {
 			if later.Replaced && slices.Contains(later.Earlier, one.Name) && !all.of(one.Name).Retired.IsZero() && !one.KeysMayChange {
@@ -225,13 +224,13 @@ func (r *Deployment) refuseReplaced(s lifecycle.State, all contracts) (err error
 }
 
 // announceRebuild returns how long a consumer must wait until running processes know of its rebuild.
-func (c *Consumer) announceRebuild(ctx context.Context, s lifecycle.State, now time.Time) time.Duration {
+func (c *Consumer) announceRebuild(ctx context.Context, s servicestate.Lifecycle, now time.Time) time.Duration {
 	own, is := s.Rebuilds[c.Name]
 	switch age := max(now.Sub(own.Joined), 0); {
 	case !is || !own.Until.IsZero():
-	case age < lifecycle.ObeyedWithin:
+	case age < servicestate.ObeyedWithin:
 		c.Logger.InfoContext(ctx, "service waits a few seconds, until running processes know of the rebuild", "consumer", c.Name)
-		return lifecycle.ObeyedWithin - age
+		return servicestate.ObeyedWithin - age
 	case age > rebuildLasts:
 		c.Logger.WarnContext(ctx, "a rebuild keeps all its claims until it is ended", "consumer", c.Name, "rebuilds", own.Earlier[0],
 			"next", "once it has caught up, retire the earlier consumer, and remove Rebuilds")

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -51,7 +51,7 @@ func (r *Deployment) SignOff(ctx context.Context) {
 		err := r.changeOwn(ctx, all, func(c *contract.Contract, w *Consumer) { c.Stop(w.Terms, now) })
 		for _, one := range r.Consumers {
 			if _, has := looked[one.Name]; !has && r.positions.broker != nil { // without its broker too, or it would pass for silent
-				_, _, _ = standing.Of(one.Name).Change(ctx, r.Apart.Contracts, func(f *standing.Fact) error { f.SetReader(r.positions.process, false); return nil })
+				_, _, _ = servicestate.StandingOf(one.Name).Change(ctx, r.Apart, func(f *servicestate.Standing) error { f.SetReader(r.positions.process, false); return nil })
 			}
 		}
 		return err
@@ -109,7 +109,7 @@ func (r *Deployment) renew(ctx context.Context, all contracts, now time.Time) er
 		}
 		own := &c.Deployments[c.Find(w.Terms)]
 		if !own.Pauses { // release e0af4f26 has saved it, or a restore has lost it
-			sagas := w.sagas(standing.Sagas{}, now)
+			sagas := w.sagas(servicestate.SagaLinks{}, now)
 			own.Pauses, own.Backlog, own.Commands, own.Answers = r.follows, w.backlog, sagas.Commands, sagas.Answers
 		}
 	})

@@ -10,9 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/horizon"
-	"github.com/oncebox/oncebox/internal/restore/backup"
-	"github.com/oncebox/oncebox/internal/restore/whole"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 )
 
@@ -33,15 +31,15 @@ type replay struct {
 	// isOpen also holds for a restore that an earlier release has begun.
 	// isCheck means that a failover was noticed at until instead.
 	isOpen, isCheck bool
-	isSure          bool // as in backup.Backup
+	isSure          bool // as in servicestate.Backup
 }
 
 func replayIn(all contracts) (found replay, err error) {
-	state, err := whole.Find(all.records)
+	state, err := servicestate.FindRestore(all.records)
 	if err != nil || !state.Open && time.Since(state.Ended) > rewindWithin {
 		return found, err
 	}
-	noted, _, err := backup.Record.Find(all.records)
+	noted, _, err := servicestate.BackupRecord.Find(all.records)
 	if found.isOpen = state.Open; noted.For.Equal(state.Until) && noted.Timeline == "" {
 		found.from, found.until, found.isSure = state.From, state.Until, noted.Sure
 	}
@@ -49,9 +47,9 @@ func replayIn(all contracts) (found replay, err error) {
 }
 
 // rewindAll has the groups of all consumers rewound, if a restore is under way.
-func (r *Deployment) rewindAll(ctx context.Context, connection any) error {
-	log, hasLog := connection.(horizon.Log)
-	if r.replay.until.IsZero() || !hasLog {
+func (r *Deployment) rewindAll(ctx context.Context) error {
+	log := r.Broker.Log
+	if r.replay.until.IsZero() || log == nil {
 		return nil
 	}
 	var wrong []error
@@ -72,7 +70,7 @@ func (r *Deployment) rewindAll(ctx context.Context, connection any) error {
 }
 
 // rewind returns the place of a consumer once a process has rewound it.
-func (r *Deployment) rewind(ctx context.Context, log horizon.Log, c *Consumer, to replay) (backup.Place, error) {
+func (r *Deployment) rewind(ctx context.Context, log horizon.Log, c *Consumer, to replay) (servicestate.Place, error) {
 	process := rand.Text()[:8]
 	for began := time.Now(); ; {
 		place, err := r.takePlace(ctx, c, to, process)
@@ -96,27 +94,27 @@ func (r *Deployment) rewind(ctx context.Context, log horizon.Log, c *Consumer, t
 }
 
 // takePlace returns that of a consumer. Unless it is rewound or another process is at it, this one gets it.
-func (r *Deployment) takePlace(ctx context.Context, c *Consumer, to replay, process string) (place backup.Place, err error) {
+func (r *Deployment) takePlace(ctx context.Context, c *Consumer, to replay, process string) (place servicestate.Place, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	now, err := r.Store.Clock.Now(ctx)
 	if err != nil {
 		return place, err
 	}
-	_, _, err = backup.Record.Change(ctx, r.Store.Contracts, func(noted *backup.Backup) error {
+	_, _, err = servicestate.BackupRecord.Change(ctx, r.Store, func(noted *servicestate.Backup) error {
 		var isKnown bool
 		if place, isKnown = noted.Places[c.Name]; !noted.For.Equal(to.until) || !isKnown && !to.isOpen { // the restore has ended
-			place = backup.Place{Rewound: true, To: c.Position}
+			place = servicestate.Place{Rewound: true, To: c.Position}
 			return nil
 		}
 		if !isKnown || place.FromOutset || c.passesOutset(place) || place.Topic != "" && place.Topic != c.Terms.Topic {
-			place = backup.Place{Topic: c.Terms.Topic, To: c.startPoint(), By: place.By, Until: place.Until, Acked: place.Acked}
+			place = servicestate.Place{Topic: c.Terms.Topic, To: c.startPoint(), By: place.By, Until: place.Until, Acked: place.Acked}
 		}
 		if !place.Rewound && (place.By == process || now.After(place.Until)) {
 			place.By, place.Until = process, now.Add(rewindLease).UTC()
 		}
 		if noted.Places == nil {
-			noted.Places = make(map[string]backup.Place)
+			noted.Places = make(map[string]servicestate.Place)
 		}
 		noted.Places[c.Name] = place
 		return nil
@@ -125,7 +123,7 @@ func (r *Deployment) takePlace(ctx context.Context, c *Consumer, to replay, proc
 }
 
 // passesOutset reports whether the margin of a place reaches back to before the consumer's StartNow.
-func (c *Consumer) passesOutset(place backup.Place) bool {
+func (c *Consumer) passesOutset(place servicestate.Place) bool {
 	beganNow := c.outset != nil && c.Skips.IsZero() && (c.Position.Offsets != nil || !c.Position.Time.IsZero())
 	return beganNow && !place.Rewound && !place.To.Time.IsZero() && place.To.Time.Before(c.outset.Decided)
 }
@@ -140,7 +138,7 @@ func (c *Consumer) startPoint() horizon.Position {
 }
 
 // moveBack rewinds a group, and stores that.
-func (r *Deployment) moveBack(ctx context.Context, log horizon.Log, c *Consumer, to replay, place backup.Place) error {
+func (r *Deployment) moveBack(ctx context.Context, log horizon.Log, c *Consumer, to replay, place servicestate.Place) error {
 	asking, cancel := context.WithTimeout(ctx, rewindLease*2/3)
 	defer cancel()
 	if to.isCheck {
@@ -160,25 +158,25 @@ func (r *Deployment) moveBack(ctx context.Context, log horizon.Log, c *Consumer,
 		c.Logger.InfoContext(ctx, "consumer is rewound to where it stood at the backup", "consumer", c.Name)
 	}
 	var newest time.Time
-	if outside, is := log.(whole.Positioned); is {
+	if outside := r.Broker.Positioned; outside != nil {
 		newest, _ = outside.Newest(asking, c.Terms.Topic) // without it, the first minute is in doubt
 	}
 	if !to.isSure { // an operator who has deleted the group knows better
 		begins = c.Position
 	}
-	return r.changePlace(asking, c, to.until, func(place *backup.Place) {
-		*place = backup.Place{Topic: c.Terms.Topic, To: begins, Rewound: true, Newest: newest.UTC(), Acked: place.Acked}
+	return r.changePlace(asking, c, to.until, func(place *servicestate.Place) {
+		*place = servicestate.Place{Topic: c.Terms.Topic, To: begins, Rewound: true, Newest: newest.UTC(), Acked: place.Acked}
 	})
 }
 
 // changePlace edits that of a consumer, if the places are still those for a time.
-func (r *Deployment) changePlace(ctx context.Context, c *Consumer, until time.Time, edit func(*backup.Place)) error {
+func (r *Deployment) changePlace(ctx context.Context, c *Consumer, until time.Time, edit func(*servicestate.Place)) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	_, _, err := backup.Record.Change(ctx, r.Store.Contracts, func(noted *backup.Backup) error {
+	_, _, err := servicestate.BackupRecord.Change(ctx, r.Store, func(noted *servicestate.Backup) error {
 		if place := noted.Places[c.Name]; noted.For.Equal(until) {
 			if edit(&place); noted.Places == nil {
-				noted.Places = make(map[string]backup.Place)
+				noted.Places = make(map[string]servicestate.Place)
 			}
 			noted.Places[c.Name] = place
 		}
@@ -192,7 +190,7 @@ func (r *Deployment) changePlace(ctx context.Context, c *Consumer, until time.Ti
 //
 // Invariant: it needs only what outlasts the restore, since a paused consumer may replay long after the end.
 func (c *Consumer) doubtOtherKeys(ctx context.Context, all contracts) {
-	state, _ := whole.Find(all.records) // Begin reports a damaged record
+	state, _ := servicestate.FindRestore(all.records) // Begin reports a damaged record
 	if !state.Replays() || c.Observes {
 		return
 	}
@@ -207,7 +205,7 @@ func (c *Consumer) doubtOtherKeys(ctx context.Context, all contracts) {
 }
 
 // tellReplayed says when a consumer has finished all that is older than the restore.
-func (r *Deployment) tellReplayed(ctx context.Context, c *Consumer, fact standing.Fact) (has bool) {
+func (r *Deployment) tellReplayed(ctx context.Context, c *Consumer, fact servicestate.Standing) (has bool) {
 	if has = fact.HasReplayed(r.replay.until); has {
 		c.Logger.InfoContext(ctx, "consumer has replayed what the restore has lost", "consumer", c.Name)
 	}

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -40,7 +40,7 @@ func (all contracts) readingOf(ctx context.Context, st *roles.Store, name string
 	if slices.ContainsFunc(whole.Consumers, func(one store.ConsumerState) bool { return one.Name == name }) {
 		return contract.Lenient, nil
 	}
-	return contract.Strict, note.UnlessUnprepared(err)
+	return contract.Strict, servicestate.UnlessUnprepared(err)
 }
 
 // comeFromLenient reports whether a consumer that has signed nothing may be one of release a31056e4: no later release has run

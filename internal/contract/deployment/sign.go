@@ -13,11 +13,9 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/repair"
-	"github.com/oncebox/oncebox/internal/restore/whole"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/store"
 )
@@ -29,18 +27,18 @@ func (r *Deployment) compare(ctx context.Context, all contracts, d *Consumer, no
 	began, err := all.readingOf(ctx, r.Store, name)
 	start := contract.Start{Terms: d.Terms, At: now, Lenient: d.rules(began) == contract.Lenient, Accepts: d.KeysMayChange, Beside: d.Beside, Leaves: d.Leaves}
 	_, start.HasRun = all.reports[name]
-	restored, _ := whole.Find(all.records) // Begin reports a damaged record
+	restored, _ := servicestate.FindRestore(all.records) // Begin reports a damaged record
 	start.Restoring = restored.Open
 	if reader := r.Store.DeferralReader; reader != nil && err == nil && own.Last() != nil && !own.IsLast(d.Terms) {
 		var deferrals []store.Deferrals
 		deferrals, err = reader.Deferrals(ctx)
 		start.Waiting = slices.ContainsFunc(deferrals, func(of store.Deferrals) bool { return of.Consumer == name && of.Messages > 0 })
 	}
-	if err = cmp.Or(mistake.Within("database", note.UnlessUnprepared(err)), r.hasQueueAlone(all, d)); err != nil {
+	if err = cmp.Or(mistake.Within("database", servicestate.UnlessUnprepared(err)), r.hasQueueAlone(all, d)); err != nil {
 		return contract.Verdict{Refusals: []error{err}}, began
 	}
 	verdict = own.Compare(start)
-	loop, _, _ := note.Name[contract.Loop](note.Loop + name).Find(all.records) // a damaged record shows nothing
+	loop, _, _ := servicestate.Record[contract.Loop](servicestate.NameLoop + name).Find(all.records) // a damaged record shows nothing
 	own.CompareKey(&verdict, start, d.OwnKey, loop, d.BehindLoop)
 	if tried := own.Observer; tried != nil && !d.Observes && tried.KeyChange(d.OwnKey) != "" {
 		verdict.Warnings = append(verdict.Warnings, fmt.Errorf("in observe mode %s, so an observed message runs again if it returns", tried.KeyChange(d.OwnKey)))
@@ -93,7 +91,7 @@ func isSameQueue(a, b string) bool { return a == b || path.Base(a) == b || a == 
 
 // hasQueueAlone refuses a consumer that comes to a queue which another one reads.
 func (r *Deployment) hasQueueAlone(all contracts, d *Consumer) error {
-	if !r.OnQueues {
+	if !r.Broker.Queues {
 		return nil
 	}
 	const harm = "each would get only some of its messages: give each consumer a queue of its own"
@@ -208,7 +206,7 @@ func (r *Deployment) enter(c *contract.Contract, d *Consumer, began contract.Rea
 	}
 	own.See(now)
 	own.With, own.Pauses, own.Backlog, own.OwnKey = nil, r.follows, d.backlog, d.OwnKey
-	sagas := d.sagas(standing.Sagas{}, now)
+	sagas := d.sagas(servicestate.SagaLinks{}, now)
 	own.Commands, own.Answers = sagas.Commands, sagas.Answers
 	if d.BehindLoop && d.OwnKey != "" && !slices.Contains(c.OwnKeys, d.OwnKey) {
 		c.OwnKeys = append(c.OwnKeys, d.OwnKey)

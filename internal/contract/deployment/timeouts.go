@@ -12,7 +12,7 @@ import (
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/internal/sagas/handle"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 )
 
 // The timeout of a saga waits until the consumer that could bring its answer has finished its topic up to the deadline.
@@ -35,7 +35,7 @@ const (
 // sighting is the result of the latest look at a consumer.
 type sighting struct {
 	// fact is that of the latest look that has worked. askedAt is when the latest of all began, and fresh when one for a timeout did.
-	fact           standing.Fact
+	fact           servicestate.Standing
 	askedAt, fresh time.Time
 	// failing is since when looks fail, or zero. unkept means that the store keeps no facts.
 	failing time.Time
@@ -43,7 +43,7 @@ type sighting struct {
 }
 
 // sight notes the result of a look, which has failed unless facts has the consumer.
-func (c *Consumer) sight(facts standing.Facts, asked time.Time, why occasion, unkept bool) {
+func (c *Consumer) sight(facts servicestate.Standings, asked time.Time, why occasion, unkept bool) {
 	now := c.sighting()
 	fact, worked := facts[c.Name]
 	switch now.askedAt, now.unkept = asked, unkept; {
@@ -67,7 +67,7 @@ func (c *Consumer) sighting() sighting {
 // IsBehind reports whether a consumer is paused, or was far behind at the last look. It needs no I/O.
 func (c *Consumer) IsBehind() bool {
 	lag, _ := c.sighting().fact.Behind()
-	return c.Gate.IsClosed() || lag > 2*standing.BusyEvery
+	return c.Gate.IsClosed() || lag > 2*servicestate.BusyEvery
 }
 
 func (r *Deployment) lookForTimeouts(ctx context.Context) {
@@ -79,18 +79,18 @@ func (r *Deployment) lookForTimeouts(ctx context.Context) {
 // HasFinished reports whether a consumer of this process has acked all that has reached its broker before a wait's deadline. known is
 // false if the broker does not tell. It may wait a second for a look.
 func (r *Deployment) HasFinished(ctx context.Context, c *Consumer, wait handle.Wait) (finished, known bool) {
-	p, last := &r.positions, c.sighting()
+	last := c.sighting()
 	if c.Rewinding.IsClosed() {
 		return false, true
 	}
-	if !p.hasLog && c.Intake == nil || last.unkept {
+	if r.Broker.Log == nil && c.Intake == nil || last.unkept {
 		return false, c.Gate.IsCatchingUp() || time.Now().Before(c.caughtUp)
 	}
 	if finished, _ = last.fact.HasFinished(wait.Began, wait.Deadline); finished {
 		return true, true
 	}
 	isStale := last.fact.At.Before(wait.Deadline) || time.Since(last.askedAt) > last.fact.At.Sub(wait.Deadline)/4
-	if isStale && (last.failing.IsZero() || time.Since(last.askedAt) > lookTimeout+standing.BusyEvery) {
+	if isStale && (last.failing.IsZero() || time.Since(last.askedAt) > lookTimeout+servicestate.BusyEvery) {
 		last = r.awaitLook(ctx, c, wait.Fired)
 	}
 	isFresh := !last.fresh.Before(wait.Fired)
@@ -107,8 +107,8 @@ func (r *Deployment) HasFinished(ctx context.Context, c *Consumer, wait handle.W
 	return false, !isFresh && last.fact.At.Before(wait.Deadline)
 }
 
-// finishedShare returns [standing.Reader].Finished.
-func (c *Consumer) finishedShare(ctx context.Context, look standing.Look) time.Time {
+// finishedShare returns [servicestate.Reader].Finished.
+func (c *Consumer) finishedShare(ctx context.Context, look servicestate.Look) time.Time {
 	waiting := int64(math.MaxInt32)
 	if look.Waiting != nil && deadline.Sleep(ctx, onTheWay) {
 		waiting = *look.Waiting
@@ -150,11 +150,11 @@ type hold struct {
 	saga        string
 	deadline    time.Time
 	first, last time.Time // that a runner has asked
-	cause       standing.Cause
+	cause       servicestate.HoldCause
 }
 
 // Hold notes that a timeout waits for a consumer of this store, and tells operators if that lasts.
-func (r *Deployment) Hold(ctx context.Context, consumer string, wait handle.Wait, cause standing.Cause) {
+func (r *Deployment) Hold(ctx context.Context, consumer string, wait handle.Wait, cause servicestate.HoldCause) {
 	told := r.holds.note(consumer, wait, cause)
 	if told.Count == 0 || r.Store.Contracts == nil {
 		return
@@ -163,12 +163,12 @@ func (r *Deployment) Hold(ctx context.Context, consumer string, wait handle.Wait
 	defer cancel()
 	var err error
 	if told.Seen, err = r.Store.Clock.Now(ctx); err == nil { // the next hold tries again
-		_, _, _ = standing.Of(consumer).Change(ctx, r.Store.Contracts, func(f *standing.Fact) error { f.Held = told; return nil })
+		_, _, _ = servicestate.StandingOf(consumer).Change(ctx, r.Store, func(f *servicestate.Standing) error { f.Held = told; return nil })
 	}
 }
 
 // note returns what operators are to be told now, or nothing.
-func (h *holds) note(consumer string, wait handle.Wait, cause standing.Cause) (told standing.Held) {
+func (h *holds) note(consumer string, wait handle.Wait, cause servicestate.HoldCause) (told servicestate.HeldTimeouts) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.held == nil {
@@ -189,7 +189,7 @@ func (h *holds) note(consumer string, wait handle.Wait, cause standing.Cause) (t
 		return told
 	}
 	h.toldAt[consumer] = now
-	maps.DeleteFunc(all, func(_ dedup.ClaimID, one hold) bool { return now.Sub(one.last) > standing.HeldFor })
+	maps.DeleteFunc(all, func(_ dedup.ClaimID, one hold) bool { return now.Sub(one.last) > servicestate.HeldFor })
 	for _, one := range all {
 		if one.last.Sub(one.first) < tellAfter {
 			continue
@@ -211,11 +211,11 @@ func (h *holds) note(consumer string, wait handle.Wait, cause standing.Cause) (t
 // links are how sagas depend on a consumer, as far as this process knows.
 type links struct {
 	mu    sync.Mutex // guards known
-	known standing.Sagas
+	known servicestate.SagaLinks
 }
 
 // NoteSagas changes what this process knows of how sagas depend on the consumer. It reports whether a step or a feed is new.
-func (c *Consumer) NoteSagas(change func(*standing.Sagas)) (isNew bool) {
+func (c *Consumer) NoteSagas(change func(*servicestate.SagaLinks)) (isNew bool) {
 	c.links.mu.Lock()
 	defer c.links.mu.Unlock()
 	known := &c.links.known
@@ -228,7 +228,7 @@ func (c *Consumer) NoteSagas(change func(*standing.Sagas)) (isNew bool) {
 func (r *Deployment) LookSoon() { r.positions.lookWith(reading{}) }
 
 // sagas adds that to what is stored.
-func (c *Consumer) sagas(stored standing.Sagas, now time.Time) standing.Sagas {
+func (c *Consumer) sagas(stored servicestate.SagaLinks, now time.Time) servicestate.SagaLinks {
 	c.links.mu.Lock()
 	defer c.links.mu.Unlock()
 	return c.links.known.Merge(stored, now)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/sagas/handle"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -79,7 +79,7 @@ func (r *Deployment) Upstream(ctx context.Context, c *Consumer, wait handle.Wait
 			finished = append(finished, one.sighting().fact.Finished)
 		}
 	}
-	if !r.positions.hasLog && c.Intake == nil || r.Store.StateReader == nil {
+	if r.Broker.Log == nil && c.Intake == nil || r.Store.StateReader == nil {
 		return wait, false
 	}
 	passed := true
@@ -90,7 +90,7 @@ func (r *Deployment) Upstream(ctx context.Context, c *Consumer, wait handle.Wait
 		next, passed = r.pass(ctx, &r.outbox, next, r.publishedUpTo)
 	}
 	if !passed {
-		r.Hold(ctx, c.Name, wait, standing.InOutbox)
+		r.Hold(ctx, c.Name, wait, servicestate.InOutbox)
 	}
 	if next.Deadline.Before(wait.Deadline) {
 		next = wait
@@ -137,7 +137,7 @@ func (r *Deployment) publishedUpTo(ctx context.Context) (time.Time, error) {
 	if err == nil && state.Parked+state.Dead > 0 && r.Store.Operator != nil {
 		err = repair.ListParked{}.Each(ctx, r.Store, func(one store.ParkedMessage) bool {
 			isAwaited := !one.Released && slices.ContainsFunc(r.Consumers, func(c *Consumer) bool {
-				role := c.sagas(standing.Sagas{}, asked)
+				role := c.sagas(servicestate.SagaLinks{}, asked)
 				return c.Terms.Topic == one.Topic && (role.Answers || role.Events)
 			})
 			if left--; isAwaited && one.At.Before(upTo) {

@@ -12,10 +12,8 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/contract/note"
-	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -43,7 +41,7 @@ type Consumer struct {
 	// PausedAt is zero unless it is paused.
 	PausedAt time.Time
 	// Standing is where it stands in its topic, if a service has asked the broker.
-	Standing standing.Fact
+	Standing servicestate.Standing
 	// Report is its last, if it has any, and tended the last sign of a retrier.
 	Report store.Reported
 	tended time.Time
@@ -86,7 +84,7 @@ func (c *Census) Sorted() (all []*Consumer) {
 }
 
 func (c *Census) readContracts(ctx context.Context, st *roles.Store) error {
-	stored, err := note.Consumers(ctx, st.Contracts)
+	stored, err := servicestate.ConsumerContracts(ctx, st.Contracts)
 	if errors.Is(err, store.ErrNoTables) {
 		return nil
 	}
@@ -102,7 +100,7 @@ func (c *Census) readContracts(ctx context.Context, st *roles.Store) error {
 }
 
 func (c *Census) readPauses(ctx context.Context, st *roles.Store) error {
-	state, err := lifecycle.Load(ctx, st)
+	state, err := servicestate.LoadLifecycle(ctx, st)
 	for name, since := range state.Paused {
 		c.of(name).PausedAt = since
 	}
@@ -110,7 +108,7 @@ func (c *Census) readPauses(ctx context.Context, st *roles.Store) error {
 }
 
 func (c *Census) readStandings(ctx context.Context, st *roles.Store) error {
-	facts, err := standing.Load(ctx, st)
+	facts, err := servicestate.LoadStandings(ctx, st)
 	for name, fact := range facts {
 		c.of(name).Standing = fact
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 )
 
 // The states of consumers, deployments and groups.
@@ -37,7 +37,7 @@ func (c *Consumer) State(now time.Time) string {
 // StateOf returns whether a deployment is running, ended, stopped or silent.
 func StateOf(d contract.Deployment, now time.Time) string {
 	switch {
-	case d.IsUp(now) && now.Sub(d.Seen) <= standing.DownAfter:
+	case d.IsUp(now) && now.Sub(d.Seen) <= servicestate.DownAfter:
 		return Running
 	case !d.Runs():
 		return Ended

@@ -11,7 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
-	"github.com/oncebox/oncebox/internal/money/reconciled"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 )
@@ -114,7 +114,7 @@ func (r *reconciliation) comesAgain(ctx context.Context, one store.RecordState) 
 
 // loadExplained adds the IDs that earlier runs have stored for this restore.
 func (r *reconciliation) loadExplained(ctx context.Context) error {
-	stored, err := reconciled.Load(ctx, r.store)
+	stored, err := servicestate.LoadReconciled(ctx, r.store)
 	if err != nil || !r.order.Finish || len(stored.Explained) == 0 || !stored.For.Equal(r.restored.state.Until) {
 		return err
 	}
@@ -123,7 +123,7 @@ func (r *reconciliation) loadExplained(ctx context.Context) error {
 	maps.Copy(all, r.order.Explained)
 	for i := range r.Export.rows {
 		id := r.Export.objectOf(&r.Export.rows[i])
-		if _, has := slices.BinarySearch(stored.Explained, reconciled.Digest(id)); has {
+		if _, has := slices.BinarySearch(stored.Explained, servicestate.ExplainedDigest(id)); has {
 			all[id] = true
 		}
 	}
@@ -149,11 +149,11 @@ func (r *reconciliation) keepFindings(ctx context.Context) error {
 	default:
 		entry.Verb = ""
 	}
-	return reconciled.Change(ctx, r.store, entry, func(f *reconciled.Findings) error {
+	return servicestate.ChangeReconciled(ctx, r.store, entry, func(f *servicestate.Reconciled) error {
 		earlier, err := f.Unbooked(ctx, r.store.RecordLister)
 		f.Paid = make(map[string]int64)
 		for _, one := range slices.Concat(earlier, r.unbooked) {
-			if len(f.Paid) < reconciled.MostPaid { // the others are still listed as unknown
+			if len(f.Paid) < servicestate.MostPaid { // the others are still listed as unknown
 				f.Paid[one.ClaimID.String()] = one.Record.LockVersion
 			}
 		}
@@ -164,10 +164,10 @@ func (r *reconciliation) keepFindings(ctx context.Context) error {
 			return err
 		}
 		for _, id := range explained {
-			f.Explained = append(f.Explained, reconciled.Digest(id))
+			f.Explained = append(f.Explained, servicestate.ExplainedDigest(id))
 		}
-		if f.Explained, f.For = slices.Compact(slices.Sorted(slices.Values(f.Explained))), r.restored.state.Until; len(f.Explained) > reconciled.MostExplained {
-			return fmt.Errorf("%w, more than %d: use --apply, which keeps them in your file", ErrTooManyExplained, reconciled.MostExplained)
+		if f.Explained, f.For = slices.Compact(slices.Sorted(slices.Values(f.Explained))), r.restored.state.Until; len(f.Explained) > servicestate.MostExplained {
+			return fmt.Errorf("%w, more than %d: use --apply, which keeps them in your file", ErrTooManyExplained, servicestate.MostExplained)
 		}
 		return err
 	})

@@ -10,8 +10,8 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair/payments"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/sagas/ending"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/text/plural"
 	"github.com/oncebox/oncebox/store"
@@ -30,7 +30,7 @@ type restoration struct {
 	// last is when the latest payment that the backup knows was made, and reached when the latest of them that is in the export.
 	last, reached time.Time
 	// state is that of the store, and window the shortest that a call of the backup has to this provider, or nil.
-	state  whole.State
+	state  servicestate.Restore
 	window *time.Duration
 	// paidByHand are the IDs of the payments whose held records an operator is to complete.
 	paidByHand []string
@@ -61,7 +61,7 @@ func habitsOf(all map[string]*habits, name string) *habits {
 func (r *reconciliation) findHeld(ctx context.Context) (err error) {
 	const page = 1000
 	r.restored.habits, r.restored.kinds = make(map[string]*habits), make(map[string]*habits)
-	if r.restored.state, err = whole.Load(ctx, r.store); err == nil {
+	if r.restored.state, err = servicestate.LoadRestore(ctx, r.store); err == nil {
 		err = r.loadExplained(ctx)
 	}
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/restore"
-	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/servicestate"
 )
 
 // Skew is how far a broker's clock may be ahead of the store's.
@@ -47,7 +47,7 @@ type Cutoffs struct {
 	// Distrusted is the time up to which an operator has distrusted the claims of this consumer or saga.
 	Distrusted time.Time
 	// Restore is the last one of the whole store.
-	Restore whole.State
+	Restore servicestate.Restore
 }
 
 // Kind is why work may have run before.

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/oncebox/oncebox/internal/restore/age"
-	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/servicestate"
 )
 
 const week = 7 * 24 * time.Hour
@@ -20,8 +20,8 @@ func ago(length time.Duration) time.Time {
 func stores() (never, open, ended, distrusted age.Cutoffs) {
 	never = age.Cutoffs{Now: ago(0), Retention: week, Sweeps: true, Swept: ago(week)}
 	open, ended, distrusted = never, never, never
-	open.Restore = whole.State{Until: ago(time.Hour), Open: true}
-	ended.Restore = whole.State{Until: ago(time.Hour), Ended: ago(30 * time.Minute)}
+	open.Restore = servicestate.Restore{Until: ago(time.Hour), Open: true}
+	ended.Restore = servicestate.Restore{Until: ago(time.Hour), Ended: ago(30 * time.Minute)}
 	distrusted.Distrusted, distrusted.Swept = ago(time.Hour), ago(time.Hour)
 	return never, open, ended, distrusted
 }

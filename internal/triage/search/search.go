@@ -16,9 +16,8 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/text/plural"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
@@ -98,7 +97,7 @@ type place struct {
 	store.ConsumerState
 	// terms are those of all its deployments, and empty for a saga.
 	terms    []contract.Terms
-	standing standing.Fact
+	standing servicestate.Standing
 	deferred store.Deferrals
 }
 
@@ -128,7 +127,7 @@ func Run(ctx context.Context, st *roles.Store, key dedup.Key, consumer string) (
 			return match.Whose == miss.Whose+observes || match.Whose+observes == miss.Whose
 		})
 	})
-	restore, err := whole.Load(ctx, st)
+	restore, err := servicestate.LoadRestore(ctx, st)
 	if lost := cmp.Or(restore.Noticed, restore.Until); !lost.IsZero() {
 		for i := range answer.Misses {
 			answer.Misses[i].Doubts = append(answer.Misses[i].Doubts, "a restore may have lost what was handled before "+instant(lost))
@@ -153,7 +152,7 @@ func (s *searching) places(ctx context.Context) ([]*place, error) {
 	deferrals, deferralsErr := triage.DeferralsOf(ctx, s.st) // first, since such a message may become a letter
 	overview, overviewErr := s.st.Watched.Overview(ctx)
 	reports, reportsErr := triage.ReportsOf(ctx, s.st, "", store.ReportsDistinct)
-	standings, standingsErr := standing.Load(ctx, s.st)
+	standings, standingsErr := servicestate.LoadStandings(ctx, s.st)
 	if err := cmp.Or(deferralsErr, overviewErr, reportsErr, standingsErr); err != nil {
 		return nil, err
 	}

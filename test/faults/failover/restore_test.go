@@ -7,20 +7,19 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/contract/note"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/testing/embedpg"
 )
 
 // notice looks at a server as the start of a service does.
-func notice(t *testing.T, server *embedpg.Server) whole.State {
+func notice(t *testing.T, server *embedpg.Server) servicestate.Restore {
 	t.Helper()
 	st, pool := open(t, server.DSN)
 	defer pool.Close()
-	_, err := whole.Notice(t.Context(), roles.Of(st), time.Now(), func(time.Time) string { return "" })
+	_, err := servicestate.NoticeRestore(t.Context(), roles.Of(st), time.Now(), func(time.Time) string { return "" })
 	require.NoError(t, err)
-	state, err := whole.Load(t.Context(), roles.Of(st))
+	state, err := servicestate.LoadRestore(t.Context(), roles.Of(st))
 	require.NoError(t, err)
 	return state
 }
@@ -29,7 +28,7 @@ func giveSignOfLife(t *testing.T, server *embedpg.Server, last contract.Deployme
 	t.Helper()
 	st, pool := open(t, server.DSN)
 	defer pool.Close()
-	_, _, err := note.Name[contract.Contract]("billing").Change(t.Context(), st, func(c *contract.Contract) error {
+	_, _, err := servicestate.Record[contract.Contract]("billing").Change(t.Context(), roles.Of(st), func(c *contract.Contract) error {
 		c.Deployments = []contract.Deployment{last}
 		return nil
 	})

@@ -12,14 +12,11 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/horizon"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
-	"github.com/oncebox/oncebox/internal/standing"
-	"github.com/oncebox/oncebox/internal/traffic"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/jobs"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
@@ -199,7 +196,7 @@ func (s *service) failACommand() {
 
 // goBack gives a sign that is no proof, so that the job of a later cause still runs.
 func (s *service) goBack() {
-	_, _, err := note.Name[whole.State](note.Restore).Change(s.t.Context(), s.store, func(state *whole.State) error {
+	_, _, err := servicestate.Record[servicestate.Restore](servicestate.NameRestore).Change(s.t.Context(), roles.Of(s.store), func(state *servicestate.Restore) error {
 		state.Sign, state.Noticed = "it is a copy, as from a dump", time.Now()
 		return nil
 	})
@@ -207,9 +204,9 @@ func (s *service) goBack() {
 }
 
 func (s *service) loseMessages() {
-	var fact standing.Fact
-	fact.Enter(standing.Look{At: time.Now(), Standing: horizon.Standing{Gap: horizon.Gap{Count: 89}}})
-	require.NoError(s.t, standing.Of("losing").Save(s.t.Context(), s.store, fact, 0))
+	var fact servicestate.Standing
+	fact.Enter(servicestate.Look{At: time.Now(), Standing: horizon.Standing{Gap: horizon.Gap{Count: 89}}})
+	require.NoError(s.t, servicestate.StandingOf("losing").Save(s.t.Context(), roles.Of(s.store), fact, 0))
 }
 
 // endAConsumer has a consumer of a service whose last process has ended six hours ago.
@@ -218,12 +215,12 @@ func (s *service) endAConsumer() {
 	own := signed.Sign(contract.Terms{Topic: "orders", Group: "dunning"})
 	own.Pauses = true
 	own.See(time.Now().Add(-6 * time.Hour))
-	require.NoError(s.t, note.Name[contract.Contract]("dunning").Save(s.t.Context(), s.store, signed, 0))
+	require.NoError(s.t, servicestate.Record[contract.Contract]("dunning").Save(s.t.Context(), roles.Of(s.store), signed, 0))
 }
 
 func (s *service) timeOut() {
-	counter := traffic.NewCounter()
-	counter.Of(traffic.Saga + "checkout").Add(traffic.Counts{Handled: 10, Failed: 3})
+	counter := servicestate.NewTrafficCounter()
+	counter.Of(servicestate.TrafficSaga + "checkout").Add(servicestate.Counts{Handled: 10, Failed: 3})
 	stopped, stop := context.WithCancel(s.t.Context())
 	stop()
 	counter.Keep(stopped, roles.Of(s.store), slog.Default())
@@ -231,8 +228,8 @@ func (s *service) timeOut() {
 
 // nearRetention has a consumer that was stopped four days ago.
 func (s *service) nearRetention() {
-	var fact standing.Fact
+	var fact servicestate.Standing
 	said := horizon.Standing{Unread: new(int64), Backlog: horizon.Backlog{Keeps: 7 * 24 * time.Hour}}
-	fact.Enter(standing.Look{At: time.Now().Add(-4 * 24 * time.Hour), Standing: said})
-	require.NoError(s.t, standing.Of("stopped").Save(s.t.Context(), s.store, fact, 0))
+	fact.Enter(servicestate.Look{At: time.Now().Add(-4 * 24 * time.Hour), Standing: said})
+	require.NoError(s.t, servicestate.StandingOf("stopped").Save(s.t.Context(), roles.Of(s.store), fact, 0))
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/lifecycle"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/test/random/world/site"
 )
 
@@ -349,7 +349,7 @@ func (l *ledger) hasPause() bool {
 func (l *ledger) noteRun(consumer, id string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if since, paused := l.paused[consumer]; paused && time.Since(since) > lifecycle.ObeyedWithin {
+	if since, paused := l.paused[consumer]; paused && time.Since(since) > servicestate.ObeyedWithin {
 		l.trespasses = append(l.trespasses, fault{revived, "a handler starts in a pause", lineOf(consumer, id)})
 	}
 }

@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/money/partly"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/repair/erasure"
 	"github.com/oncebox/oncebox/internal/roles"
 	sagaletter "github.com/oncebox/oncebox/internal/sagas/letter"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -508,7 +508,7 @@ func (w *world) erase(s step) {
 func (w *world) pause(s step) {
 	if r, ok := w.reader(s.Name); ok && !w.homes[r.service].away && !w.omitted.lets(pauseNeedsService, w.isLoop(r)) {
 		w.operatorAt(w.homes[r.service], nil).do(repair.PauseConsumer{Consumer: r.name})
-		w.pass(lifecycle.ObeyedWithin + time.Second)
+		w.pass(servicestate.ObeyedWithin + time.Second)
 	}
 }
 

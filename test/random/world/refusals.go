@@ -7,7 +7,6 @@ import (
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/horizon"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -65,7 +64,7 @@ type logConnection interface {
 	horizon.Log
 	horizon.Pausable
 	horizon.Watched
-	whole.Positioned
+	horizon.Positioned
 }
 
 func (b refusingBroker) Connect(ctx context.Context, service broker.Service) (broker.Connection, error) {

@@ -16,7 +16,8 @@ import (
 
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/restore"
-	"github.com/oncebox/oncebox/internal/restore/whole"
+	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -156,7 +157,7 @@ func holdsOldWork(b *bed) {
 	b.pays = true
 	st, err := postgres.New(b.db.Pool, postgres.Config{Schema: b.db.Schema})
 	require.NoError(b.t, err)
-	require.NoError(b.t, whole.Declare(b.t.Context(), st, time.Now().Add(-time.Hour), true))
+	require.NoError(b.t, servicestate.DeclareRestore(b.t.Context(), roles.Of(st), time.Now().Add(-time.Hour), true))
 	b.start()
 	ctx := b.t.Context()
 	if b.door == nil { // a request does not show its age

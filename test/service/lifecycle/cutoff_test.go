@@ -24,7 +24,7 @@ import (
 	"github.com/oncebox/oncebox/broker/kafka"
 	"github.com/oncebox/oncebox/broker/nats"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
@@ -125,7 +125,7 @@ func TestCutOff_IsToldToOperatorsOfIdleProcessesUntilItIsOver(t *testing.T) {
 	b.start(role{Name: billing})
 	b.until("the later two beat", func() bool {
 		readers := b.fact(billing).Readers
-		return len(readers) == 3 && len(slices.DeleteFunc(readers, func(one standing.Reader) bool { return !one.Beats })) >= 2
+		return len(readers) == 3 && len(slices.DeleteFunc(readers, func(one servicestate.Reader) bool { return !one.Beats })) >= 2
 	})
 	require.Empty(t, b.cutOff())
 

@@ -16,8 +16,8 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/test/kit/brokers"
 )
@@ -238,14 +238,14 @@ func TestPause_KeepsClaimsBeyondTheLongestOutage(t *testing.T) {
 
 func TestPause_IsRefusedWithPubSub(t *testing.T) {
 	b := setup(t, onPostgres)
-	_, err := lifecycle.Pause(t.Context(), roles.Of(b.store), order())
-	require.ErrorIs(t, err, lifecycle.ErrNotInService)
+	_, err := servicestate.Pause(t.Context(), roles.Of(b.store), order())
+	require.ErrorIs(t, err, servicestate.ErrNotInService)
 	b.start(role{Name: billing}).stop()
 	b.pause()
 	b.Broker = channels
 	b.refuses("is paused", role{Name: billing})
 	b.resume()
 	b.start(role{Name: billing})
-	_, err = lifecycle.Pause(t.Context(), roles.Of(b.store), order())
-	require.ErrorIs(t, err, lifecycle.ErrDeaf)
+	_, err = servicestate.Pause(t.Context(), roles.Of(b.store), order())
+	require.ErrorIs(t, err, servicestate.ErrDeaf)
 }

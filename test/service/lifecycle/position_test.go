@@ -17,20 +17,20 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/test/kit/brokers"
 )
 
 const lossLine = "messages are lost"
 
-func (b *bed) fact(name string) standing.Fact {
-	all, err := standing.Load(b.t.Context(), roles.Of(b.store))
+func (b *bed) fact(name string) servicestate.Standing {
+	all, err := servicestate.LoadStandings(b.t.Context(), roles.Of(b.store))
 	require.NoError(b.t, err)
 	return all[name]
 }
 
 // stands waits until the fact of billing has so many unread messages.
-func (b *bed) stands(unread int) (fact standing.Fact) {
+func (b *bed) stands(unread int) (fact servicestate.Standing) {
 	b.t.Helper()
 	b.until("the fact has the unread messages", func() bool {
 		fact = b.fact(billing)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
@@ -90,7 +90,7 @@ func (b *bed) loseTwenty(since ...role) {
 }
 
 func (b *bed) hasAcked(name string) bool {
-	facts, err := standing.Load(b.t.Context(), roles.Of(b.store))
+	facts, err := servicestate.LoadStandings(b.t.Context(), roles.Of(b.store))
 	require.NoError(b.t, err)
 	return facts[name].HasCaughtUp()
 }

@@ -9,9 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/lifecycle"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/standing"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -40,7 +39,7 @@ func (b *bed) sendEach(topic string, numbers []int) {
 }
 
 // switches pauses or resumes a consumer.
-func (b *bed) switches(consumer string, by func(context.Context, *roles.Store, lifecycle.Order) (bool, error)) {
+func (b *bed) switches(consumer string, by func(context.Context, *roles.Store, servicestate.PauseOrder) (bool, error)) {
 	b.t.Helper()
 	one := order()
 	one.Consumer = consumer
@@ -63,7 +62,7 @@ func (b *bed) holds(consumer string, timeouts int64) {
 	b.t.Helper()
 	b.until("timeouts wait for "+consumer, func() bool {
 		require.LessOrEqual(b.t, len(b.book("rejected")), 1, "only the declined order has a cause")
-		facts, err := standing.Load(b.t.Context(), roles.Of(b.store))
+		facts, err := servicestate.LoadStandings(b.t.Context(), roles.Of(b.store))
 		require.NoError(b.t, err)
 		return facts[consumer].Held.Count == timeouts
 	})
@@ -91,14 +90,14 @@ func TestSaga_CountsPaymentsThatLieInTheTopic(t *testing.T) {
 			b.makeShopTopics()
 			b.start(role{Name: till})
 			first := b.start(r)
-			b.switches(clearing, lifecycle.Pause)
+			b.switches(clearing, servicestate.Pause)
 			first.says("consumer is paused")
 			b.sendEach(b.topicOf(witness), span(3, orders))
 			b.sendEach(b.topic(), span(1, orders))
 			b.holds(clearing, orders-1)
 
 			first.stop()
-			b.switches(clearing, lifecycle.Resume)
+			b.switches(clearing, servicestate.Resume)
 			b.start(r)
 			b.hasSold(orders)
 		})
@@ -112,12 +111,12 @@ func TestSaga_ThatHasTurnedBackChargesNothing(t *testing.T) {
 			b := setup(t, in)
 			b.makeShopTopics()
 			paused := b.start(role{Name: till})
-			b.switches(till, lifecycle.Pause)
+			b.switches(till, servicestate.Pause)
 			paused.says("consumer is paused")
 			b.start(seller(time.Second, day))
 			b.sendEach(b.topic(), span(1, orders))
 			b.reach(store.SagaCompensating, orders)
-			b.switches(till, lifecycle.Resume)
+			b.switches(till, servicestate.Resume)
 			b.shows("rejected", span(1, orders)...)
 			b.shows("charged")
 		})

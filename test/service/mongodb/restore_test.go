@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store/mongodb"
 )
 
@@ -19,7 +19,7 @@ func TestRestore_IsNoticedAndHoldsAPaymentUntilTheExportLacksIt(t *testing.T) {
 	lost, st, command := connect(t, freshIn(t, "ONCEBOX_MONGODB_URL"), mongodb.Config{}), connect(t, url, mongodb.Config{}), operatorOf(t, url)
 	notice := func(of *mongodb.Store) string {
 		require.NoError(t, of.Prepare(t.Context()))
-		state, err := whole.Notice(t.Context(), roles.Of(of), time.Now(), func(time.Time) string { return "" })
+		state, err := servicestate.NoticeRestore(t.Context(), roles.Of(of), time.Now(), func(time.Time) string { return "" })
 		require.NoError(t, err)
 		return state.Sign
 	}

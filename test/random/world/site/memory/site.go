@@ -13,11 +13,10 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/consumer/consumertest"
-	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/memlog"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store/memory"
 	"github.com/oncebox/oncebox/test/random/world/site"
 )
@@ -107,7 +106,7 @@ func (s *simulation) Promote(database int) {
 	defer s.mu.Unlock()
 	db.timeline.Add(1)
 	own, _ := db.store.Home(context.Background())
-	_, _, err := note.Name[whole.State](note.Restore).Change(context.Background(), db.store, func(state *whole.State) error {
+	_, _, err := servicestate.Record[servicestate.Restore](servicestate.NameRestore).Change(context.Background(), roles.Of(db.store), func(state *servicestate.Restore) error {
 		if former, _, _ := strings.Cut(state.Home, " "); former != "" {
 			state.Home = strings.Replace(state.Home, former, own, 1)
 		}

@@ -1,4 +1,4 @@
-package whole
+package servicestate
 
 import (
 	"cmp"
@@ -10,20 +10,11 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/roles"
 )
 
 // A service notices a restore that nobody has begun by the store's server, and by its broker. A failover that has lost nothing gives no sign:
 // its server was running at the last sign of life.
-
-// Positioned is the role of a broker's connection that keeps the positions of consumers outside the store.
-type Positioned interface {
-	// HasReadSince reports whether a group has acked a message after a time. It is false if that is unknown.
-	HasReadSince(ctx context.Context, group, topic string, since time.Time) bool
-	// Newest returns a time that is no earlier than any timestamp in a topic. Errors include horizon.ErrNoLog.
-	Newest(ctx context.Context, topic string) (time.Time, error)
-}
 
 // HomeOf returns the result of [roles.Housed].Home, or "" if that is unknown.
 func HomeOf(ctx context.Context, st *roles.Store) string {
@@ -57,7 +48,7 @@ const replaced = "it was replaced by a copy, as from a dump"
 const longOutage = 10 * time.Minute
 
 // signIn compares the store's home with the last that anybody has vouched for. It returns "" if that shows no restore.
-func (s State) signIn(ctx context.Context, st *roles.Store, now string) string {
+func (s Restore) signIn(ctx context.Context, st *roles.Store, now string) string {
 	was, is := parseHome(s.Home+" "+s.Server), parseHome(now)
 	switch {
 	case was.id == "" || is.id == "":
@@ -81,7 +72,7 @@ func (s State) signIn(ctx context.Context, st *roles.Store, now string) string {
 
 // lastLife returns the last sign of life of any service, or zero, and whether that was the end of a process.
 func lastLife(ctx context.Context, st *roles.Store) (last time.Time, stopped bool) {
-	rows, _ := note.Consumers(ctx, st.Contracts) // the start reports an outage, and a damaged contract
+	rows, _ := ConsumerContracts(ctx, st.Contracts) // the start reports an outage, and a damaged contract
 	for _, row := range rows {
 		var signed contract.Contract
 		_ = json.Unmarshal(row.Terms, &signed)
@@ -95,32 +86,32 @@ func lastLife(ctx context.Context, st *roles.Store) (last time.Time, stopped boo
 }
 
 // Shows reports whether the store has given a sign of a restore, or would give one at the start of a service.
-func (s State) Shows(ctx context.Context, st *roles.Store) bool {
+func (s Restore) Shows(ctx context.Context, st *roles.Store) bool {
 	return s.Sign != "" || s.signIn(ctx, st, HomeOf(ctx, st)) != ""
 }
 
 // vouch records that an operator knows what has happened to the store.
-func (s *State) vouch(ctx context.Context, st *roles.Store) {
+func (s *Restore) vouch(ctx context.Context, st *roles.Store) {
 	s.Sign, s.Noticed, s.Proven = "", time.Time{}, false
 	s.setHome(HomeOf(ctx, st))
 }
 
 // setHome keeps Home as release d158059e reads it.
-func (s *State) setHome(text string) {
+func (s *Restore) setHome(text string) {
 	fields := strings.Fields(text)
 	known := min(len(fields), 3)
 	s.Home, s.Server = strings.Join(fields[:known], " "), strings.Join(fields[known:], " ")
 }
 
-// Notice looks for signs that the store has gone back, stores the first, and returns the state. The sign stays until [Declare] or [End].
+// NoticeRestore looks for signs that the store has gone back, stores the first, and returns the state. The sign stays until [DeclareRestore] or [EndRestore].
 //
 // ahead returns a sign that is proof, or nothing. It is to ignore what has happened before the time that it gets.
-func Notice(ctx context.Context, st *roles.Store, now time.Time, ahead func(since time.Time) string) (State, error) {
-	if st.Contracts == nil || !CanHold(st) {
-		return State{}, nil
+func NoticeRestore(ctx context.Context, st *roles.Store, now time.Time, ahead func(since time.Time) string) (Restore, error) {
+	if st.Contracts == nil || !CanHoldRestore(st) {
+		return Restore{}, nil
 	}
 	home := HomeOf(ctx, st)
-	state, _, err := record.Change(ctx, st.Contracts, func(s *State) error {
+	state, _, err := restoreRecord.Change(ctx, st, func(s *Restore) error {
 		if s.Sign != "" {
 			return nil
 		}
@@ -133,7 +124,7 @@ func Notice(ctx context.Context, st *roles.Store, now time.Time, ahead func(sinc
 		}
 		return nil
 	})
-	return state, note.UnlessUnprepared(err)
+	return state, UnlessUnprepared(err)
 }
 
 // HasTimeline reports whether a home would show a failover.
@@ -141,7 +132,7 @@ func HasTimeline(home string) bool { return parseHome(home).timeline != "" }
 
 // NewTimeline returns that of a store which has failed over since anybody has vouched for it, or "". If no process has run meanwhile,
 // that may be the sign of a restore instead. Then it is left to the operator.
-func (s State) NewTimeline(ctx context.Context, st *roles.Store, running bool) string {
+func (s Restore) NewTimeline(ctx context.Context, st *roles.Store, running bool) string {
 	now := HomeOf(ctx, st)
 	was, is := parseHome(s.Home+" "+s.Server), parseHome(now)
 	if s.Sign != "" || !was.isIn(is) || was.timeline == "" || was.timeline == is.timeline || !running && s.signIn(ctx, st, now) != "" {
@@ -153,13 +144,13 @@ func (s State) NewTimeline(ctx context.Context, st *roles.Store, running bool) s
 // isIn reports whether both are the same tables, on the same server or its replica.
 func (h home) isIn(other home) bool { return h.id == other.id && h.cluster == other.cluster }
 
-// Follow is for a process that has seen its server restart or fail over, which is then no sign. It reports false if the store is another.
-func Follow(ctx context.Context, st *roles.Store, now string) (isSame bool, err error) {
-	_, _, err = record.Change(ctx, st.Contracts, func(s *State) error {
+// FollowHome is for a process that has seen its server restart or fail over, which is then no sign. It reports false if the store is another.
+func FollowHome(ctx context.Context, st *roles.Store, now string) (isSame bool, err error) {
+	_, _, err = restoreRecord.Change(ctx, st, func(s *Restore) error {
 		if isSame = parseHome(s.Home).isIn(parseHome(now)); isSame && s.Sign == "" {
 			s.setHome(now)
 		}
 		return nil
 	})
-	return isSame, note.UnlessUnprepared(err)
+	return isSame, UnlessUnprepared(err)
 }

@@ -1,6 +1,4 @@
-// Package lifecycle keeps which consumers are paused, and which rebuild another. That is one small record among the contracts, which each
-// process watches. pause.go has what an operator does.
-package lifecycle
+package servicestate
 
 import (
 	"context"
@@ -8,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/internal/roles"
@@ -22,12 +19,12 @@ const (
 	ObeyedWithin = 5 * time.Second
 )
 
-const record note.Name[State] = note.Lifecycle
+const lifecycleRecord Record[Lifecycle] = NameLifecycle
 
-// State has its maps by the names of consumers. Its times are by the store's clock.
+// Lifecycle says which consumers are paused, and which rebuild another. It has its maps by the names of consumers. Its times are by the store's clock.
 //
 // Invariant: it is stored in JSON.
-type State struct {
+type Lifecycle struct {
 	// Paused has the time at which each pause began.
 	Paused map[string]time.Time `json:"paused,omitempty"`
 	// Catching has the time up to which a consumer may be catching up, after a pause or in a rebuild.
@@ -49,7 +46,7 @@ type Rebuild struct {
 }
 
 // LineageOf returns nil for a consumer that is no rebuild, and has none.
-func (s State) LineageOf(consumer string) (found *rebuild.Lineage) {
+func (s Lifecycle) LineageOf(consumer string) (found *rebuild.Lineage) {
 	if own, is := s.Rebuilds[consumer]; is {
 		found = &own.Lineage
 	}
@@ -67,7 +64,7 @@ func (s State) LineageOf(consumer string) (found *rebuild.Lineage) {
 
 // Spared returns the consumers whose backlog needs all their claims. Those of a rebuild and of its earlier consumers also tell
 // each other what was sent.
-func (s State) Spared(now time.Time) []string {
+func (s Lifecycle) Spared(now time.Time) []string {
 	names := slices.Collect(maps.Keys(s.Paused))
 	for name, one := range s.Rebuilds {
 		if one.Until.IsZero() {
@@ -83,34 +80,33 @@ func (s State) Spared(now time.Time) []string {
 }
 
 // Spare keeps the claims of a consumer up to a time, unless they are kept for longer.
-func (s State) Spare(consumer string, until time.Time) {
+func (s Lifecycle) Spare(consumer string, until time.Time) {
 	if until.After(s.Catching[consumer]) {
 		s.Catching[consumer] = until.UTC()
 	}
 }
 
-// Load reads the state. It is empty if the store does not show one, also for want of a table or a right.
-func Load(ctx context.Context, st *roles.Store) (State, error) {
-	role := st.Lifecycle
-	if role == nil {
-		return State{}, nil
+// LoadLifecycle reads the state. It is empty if the store does not show one, also for want of a table or a right.
+func LoadLifecycle(ctx context.Context, st *roles.Store) (Lifecycle, error) {
+	if st.Lifecycle == nil {
+		return Lifecycle{}, nil
 	}
-	state, err := Read(ctx, role)
-	if note.IsUnprepared(err) {
-		return State{}, nil
+	state, err := ReadLifecycle(ctx, st)
+	if IsUnprepared(err) {
+		return Lifecycle{}, nil
 	}
 	return state, err
 }
 
-// Read returns the state, whose maps are not nil. Its errors include [store.ErrNoTables] and [store.ErrNoRights].
-func Read(ctx context.Context, from store.Lifecycle) (State, error) {
-	state, revision, err := record.Read(ctx, ownRow{from: from})
+// ReadLifecycle returns the state, whose maps are not nil. Its errors include [store.ErrNoTables] and [store.ErrNoRights].
+func ReadLifecycle(ctx context.Context, st *roles.Store) (Lifecycle, error) {
+	state, revision, err := lifecycleRecord.Read(ctx, st)
 	state.makeMaps()
 	state.Revision = revision
 	return state, err
 }
 
-func (s *State) makeMaps() {
+func (s *Lifecycle) makeMaps() {
 	if s.Paused == nil {
 		s.Paused = make(map[string]time.Time)
 	}
@@ -122,9 +118,9 @@ func (s *State) makeMaps() {
 	}
 }
 
-// AwaitChange returns when the state may have another revision, and reports false if ctx has ended. It shares the poll of an idle process.
-func AwaitChange(ctx context.Context, in store.Lifecycle, revision int64) bool {
-	news, stop := in.WatchContract(ctx, note.Lifecycle, revision, lookEvery)
+// AwaitLifecycle returns when the state may have another revision, and reports false if ctx has ended. It shares the poll of an idle process.
+func AwaitLifecycle(ctx context.Context, in store.Lifecycle, revision int64) bool {
+	news, stop := in.WatchContract(ctx, NameLifecycle, revision, lookEvery)
 	defer stop()
 	if news == nil {
 		return deadline.Sleep(ctx, lookEvery)
@@ -136,9 +132,13 @@ func AwaitChange(ctx context.Context, in store.Lifecycle, revision int64) bool {
 	return ctx.Err() == nil
 }
 
-// Change has save store the state that edit leaves, if that differs. It begins again if another change was faster.
-func Change(ctx context.Context, in store.Lifecycle, edit func(State), save func(context.Context, store.Contract) error) (State, error) {
-	state, revision, err := record.Change(ctx, ownRow{in, save}, func(s *State) error {
+// ChangeLifecycle stores the state that edit leaves, if that differs. It begins again if another change was faster.
+func ChangeLifecycle(ctx context.Context, st *roles.Store, edit func(Lifecycle)) (Lifecycle, error) {
+	return changeLifecycle(ctx, st, edit, st.Contracts.SaveContract)
+}
+
+func changeLifecycle(ctx context.Context, st *roles.Store, edit func(Lifecycle), save saver) (Lifecycle, error) {
+	state, revision, err := lifecycleRecord.change(ctx, st, save, func(s *Lifecycle) error {
 		s.makeMaps()
 		edit(*s)
 		return nil
@@ -146,20 +146,3 @@ func Change(ctx context.Context, in store.Lifecycle, edit func(State), save func
 	state.Revision = revision
 	return state, err
 }
-
-// ownRow narrows the contracts to the row of the state. Every process polls that row, and must not read all others too.
-type ownRow struct {
-	from store.Lifecycle
-	save func(context.Context, store.Contract) error
-}
-
-func (o ownRow) Contracts(ctx context.Context) ([]store.Contract, error) {
-	row, err := o.from.Contract(ctx, note.Lifecycle)
-	if err != nil || row.Revision == 0 {
-		return nil, err
-	}
-	row.Consumer = note.Lifecycle
-	return []store.Contract{row}, nil
-}
-
-func (o ownRow) SaveContract(ctx context.Context, row store.Contract) error { return o.save(ctx, row) }

@@ -1,6 +1,4 @@
-// Package standing keeps where each consumer of a service stands in its topic. Its processes ask the broker, also while nothing
-// arrives, and store the answer among the contracts. All who need a consumer's progress read that [Fact].
-package standing
+package servicestate
 
 import (
 	"slices"
@@ -9,6 +7,9 @@ import (
 	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/horizon"
 )
+
+// A [Standing] says where one consumer of a service stands in its topic. Its processes ask the broker, also while nothing
+// arrives, and store the answer among the contracts. All who need a consumer's progress read that.
 
 const (
 	// IdleEvery is how often a process asks the broker about a consumer that has nothing to read.
@@ -25,10 +26,10 @@ const (
 	mostReaders = 32
 )
 
-// Fact is where one consumer stands. Its times are by the store's clock, except a Finished that is a message's timestamp.
+// Standing is where one consumer stands. Its times are by the store's clock, except a Finished that is a message's timestamp.
 //
 // Invariant: it is stored in JSON.
-type Fact struct {
+type Standing struct {
 	Topic string `json:"topic,omitempty"`
 	Group string `json:"group,omitempty"`
 	// At is when the broker was asked.
@@ -54,8 +55,8 @@ type Fact struct {
 	Remade bool         `json:"remade,omitempty"`
 	Mark   horizon.Mark `json:"mark,omitzero"`
 	// Sagas says how sagas depend on the consumer, and Held which of their timeouts wait for it.
-	Sagas Sagas `json:"sagas,omitzero"`
-	Held  Held  `json:"held,omitzero"`
+	Sagas SagaLinks    `json:"sagas,omitzero"`
+	Held  HeldTimeouts `json:"held,omitzero"`
 }
 
 // Reader is a process of a consumer.
@@ -80,7 +81,7 @@ func (r Reader) LacksBroker(now time.Time) bool {
 }
 
 // Misses reports whether a process has gone silent without stopping, and none has started since that could be its replacement.
-func (f Fact) Misses(process Reader, now time.Time) bool {
+func (f Standing) Misses(process Reader, now time.Time) bool {
 	silent := min(now.Sub(process.Seen), now.Sub(process.Failed))
 	isLate := silent >= missedAfter || process.Beats && process.Failed.IsZero() && silent >= beatWithin
 	return !process.Began.IsZero() && isLate && silent < missedFor &&
@@ -88,10 +89,12 @@ func (f Fact) Misses(process Reader, now time.Time) bool {
 }
 
 // IsDown reports whether the consumer is known to have no process.
-func (f Fact) IsDown(now time.Time) bool { return !f.Alive.IsZero() && now.Sub(f.Alive) > DownAfter }
+func (f Standing) IsDown(now time.Time) bool {
+	return !f.Alive.IsZero() && now.Sub(f.Alive) > DownAfter
+}
 
 // Hears takes the time of another sign of life. If that is much later than Alive, the consumer has left its service.
-func (f *Fact) Hears(at time.Time) {
+func (f *Standing) Hears(at time.Time) {
 	if f.IsDown(at) {
 		f.Alive = time.Time{}
 	}
@@ -112,15 +115,15 @@ type Loss struct {
 }
 
 // IsCurrent reports whether a process keeps the fact up to date. Otherwise it says nothing about later messages.
-func (f Fact) IsCurrent(now time.Time) bool { return len(f.Hosts(now)) > 0 }
+func (f Standing) IsCurrent(now time.Time) bool { return len(f.Hosts(now)) > 0 }
 
-// IsFresh is [Fact.IsCurrent] without its patience: no look has been missed. Only then does the fact show that a consumer keeps up.
-func (f Fact) IsFresh(now time.Time) bool {
+// IsFresh is [Standing.IsCurrent] without its patience: no look has been missed. Only then does the fact show that a consumer keeps up.
+func (f Standing) IsFresh(now time.Time) bool {
 	return f.IsCurrent(now) && now.Sub(f.At) < IdleEvery+BusyEvery
 }
 
 // Hosts returns that of each process which reads.
-func (f Fact) Hosts(now time.Time) (hosts []string) {
+func (f Standing) Hosts(now time.Time) (hosts []string) {
 	for _, one := range f.Readers {
 		if now.Sub(one.Seen) < currentFor && !f.IsDown(now) {
 			hosts = append(hosts, one.Host)
@@ -131,7 +134,7 @@ func (f Fact) Hosts(now time.Time) (hosts []string) {
 }
 
 // UnreadAt returns how many messages are unread, or nil if nobody knows.
-func (f Fact) UnreadAt(now time.Time) *int64 {
+func (f Standing) UnreadAt(now time.Time) *int64 {
 	if !f.IsCurrent(now) {
 		return nil
 	}
@@ -139,7 +142,7 @@ func (f Fact) UnreadAt(now time.Time) *int64 {
 }
 
 // Behind returns the age of the oldest unread message at the time At. known is false if the broker has not told.
-func (f Fact) Behind() (age time.Duration, known bool) {
+func (f Standing) Behind() (age time.Duration, known bool) {
 	if f.Finished.IsZero() {
 		return 0, false
 	}
@@ -147,13 +150,13 @@ func (f Fact) Behind() (age time.Duration, known bool) {
 }
 
 // IsIdle reports whether the broker had nothing for the consumer to read.
-func (f Fact) IsIdle() bool { return f.Unread != nil && *f.Unread == 0 }
+func (f Standing) IsIdle() bool { return f.Unread != nil && *f.Unread == 0 }
 
 // HasCaughtUp reports whether the consumer had acked all messages at the time At.
-func (f Fact) HasCaughtUp() bool { return f.IsIdle() && !f.Finished.IsZero() }
+func (f Standing) HasCaughtUp() bool { return f.IsIdle() && !f.Finished.IsZero() }
 
 // HasReplayed reports whether the consumer is known to have finished all from before a restore.
-func (f Fact) HasReplayed(restored time.Time) bool {
+func (f Standing) HasReplayed(restored time.Time) bool {
 	return f.At.After(restored) && (f.IsIdle() && !f.Finished.IsZero() || !f.Finished.Before(restored))
 }
 
@@ -168,7 +171,7 @@ type Look struct {
 }
 
 // Enter updates the fact, and returns the gap that has counted as a loss.
-func (f *Fact) Enter(look Look) horizon.Gap {
+func (f *Standing) Enter(look Look) horizon.Gap {
 	gap := look.Gap
 	if keptUp := look.KeptUp || f.IsCurrent(look.At) && f.IsIdle(); gap.Doubtful && keptUp && !look.Paused {
 		gap = horizon.Gap{}
@@ -196,7 +199,7 @@ func (f *Fact) Enter(look Look) horizon.Gap {
 }
 
 // SetReader enters or removes a process at the time At, and forgets those that have ended.
-func (f *Fact) SetReader(process Reader, reads bool) {
+func (f *Standing) SetReader(process Reader, reads bool) {
 	f.Readers = slices.DeleteFunc(slices.Clone(f.Readers), func(one Reader) bool {
 		return one.ID == process.ID || f.At.Sub(one.Seen) >= currentFor && f.At.Sub(one.Failed) >= missedAfter && !f.Misses(one, f.At)
 	})
@@ -206,7 +209,7 @@ func (f *Fact) SetReader(process Reader, reads bool) {
 }
 
 // Fail notes that the broker has not answered a process.
-func (f *Fact) Fail(process Reader, now time.Time) {
+func (f *Standing) Fail(process Reader, now time.Time) {
 	if i := slices.IndexFunc(f.Readers, func(one Reader) bool { return one.ID == process.ID }); i >= 0 {
 		f.Readers[i].Failed = now
 		f.Readers[i].Failures++
@@ -214,7 +217,7 @@ func (f *Fact) Fail(process Reader, now time.Time) {
 }
 
 // Serves reports whether a process can take the fact in place of a look of its own: another has just asked, and it is listed.
-func (f Fact) Serves(process Reader, now time.Time) bool {
+func (f Standing) Serves(process Reader, now time.Time) bool {
 	last := len(f.Readers) - 1
 	isListed := slices.ContainsFunc(f.Readers, func(one Reader) bool { return one.ID == process.ID && now.Sub(one.Seen) < IdleEvery-BusyEvery })
 	return isListed && f.Readers[last].ID != process.ID && now.Sub(f.At).Abs() < BusyEvery

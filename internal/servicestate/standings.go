@@ -1,4 +1,4 @@
-package standing
+package servicestate
 
 import (
 	"context"
@@ -9,33 +9,32 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/text/plural"
 	"github.com/oncebox/oncebox/store"
 )
 
-// Of returns the name under which the fact of a consumer is stored.
-func Of(consumer string) note.Name[Fact] { return note.Name[Fact](note.Standing + consumer) }
+// StandingOf returns the name under which the fact of a consumer is stored.
+func StandingOf(consumer string) Record[Standing] { return Record[Standing](NameStanding + consumer) }
 
-// Facts are by the names of their consumers. That of any other name says nothing.
-type Facts map[string]Fact
+// Standings are by the names of their consumers. That of any other name says nothing.
+type Standings map[string]Standing
 
-// Load reads the facts of all consumers. It returns none if the store shows none, also for want of a table or a right. If a consumer
+// LoadStandings reads the facts of all consumers. It returns none if the store shows none, also for want of a table or a right. If a consumer
 // is retired, or has since run in a release that keeps no fact, only its loss is left.
-func Load(ctx context.Context, st *roles.Store) (Facts, error) {
+func LoadStandings(ctx context.Context, st *roles.Store) (Standings, error) {
 	if st.Contracts == nil {
 		return nil, nil
 	}
 	rows, err := st.Contracts.Contracts(ctx)
 	if err != nil {
-		return nil, note.UnlessUnprepared(err)
+		return nil, UnlessUnprepared(err)
 	}
-	all := make(Facts)
-	consumers, records := note.Split(rows)
+	all := make(Standings)
+	consumers, records := SplitContracts(rows)
 	for _, row := range records {
-		if name, ok := strings.CutPrefix(row.Consumer, note.Standing); ok {
-			var fact Fact
+		if name, ok := strings.CutPrefix(row.Consumer, NameStanding); ok {
+			var fact Standing
 			if err := json.Unmarshal(row.Terms, &fact); err != nil {
 				return nil, fmt.Errorf("consumer %q: its stored position is damaged: %w", name, err)
 			}
@@ -49,7 +48,7 @@ func Load(ctx context.Context, st *roles.Store) (Facts, error) {
 		}
 		fact, has := all[row.Consumer]
 		if signed.Retired.After(fact.At) || fact.IsOutdatedBy(signed.Seen()) {
-			fact = Fact{Loss: fact.Loss}
+			fact = Standing{Loss: fact.Loss}
 		}
 		if last := signed.Last(); last != nil && (last.Pauses || !fact.At.IsZero()) && signed.Retired.IsZero() && signed.Observer == nil { // a function has neither
 			fact.Alive, has = signed.Seen(), true
@@ -62,7 +61,7 @@ func Load(ctx context.Context, st *roles.Store) (Facts, error) {
 }
 
 // IsOutdatedBy reports whether a process that gave a sign of life at this time has not kept the fact.
-func (f Fact) IsOutdatedBy(seen time.Time) bool { return seen.Sub(f.At) > 2*currentFor }
+func (f Standing) IsOutdatedBy(seen time.Time) bool { return seen.Sub(f.At) > 2*currentFor }
 
 // Exists reports whether anything was lost.
 func (l Loss) Exists() bool { return !l.Since.IsZero() }
@@ -93,32 +92,18 @@ func (l Loss) String() string {
 // VerbAcknowledge is the verb in the audit trail.
 const VerbAcknowledge = "acknowledge"
 
-// Acknowledge ends the loss of a consumer, and returns it. It records that in the audit trail, unless the store lacks [store.Lifecycle].
-func Acknowledge(ctx context.Context, st *roles.Store, consumer, who, why string) (Loss, error) {
+// AcknowledgeLoss ends the loss of a consumer, and returns it. It records that in the audit trail, unless the store lacks [store.Lifecycle].
+func AcknowledgeLoss(ctx context.Context, st *roles.Store, consumer, who, why string) (Loss, error) {
 	if err := (store.Order{Who: who, Why: why}).Validate(); err != nil {
 		return Loss{}, err
 	}
-	to := st.Contracts
-	if st.Lifecycle != nil {
-		to = audited{st.Lifecycle, store.TrailEntry{Consumer: consumer, Verb: VerbAcknowledge, Who: who, Why: why}}
-	}
-	if to == nil {
+	if st.Contracts == nil {
 		return Loss{}, errors.ErrUnsupported
 	}
 	var ended Loss
-	_, _, err := Of(consumer).Change(ctx, to, func(f *Fact) error {
+	_, _, err := StandingOf(consumer).change(ctx, st, audited(st, store.TrailEntry{Consumer: consumer, Verb: VerbAcknowledge, Who: who, Why: why}), func(f *Standing) error {
 		ended, f.Loss = f.Loss, Loss{}
 		return nil
 	})
 	return ended, err
-}
-
-// audited adds an entry to the trail with each save.
-type audited struct {
-	store.Lifecycle
-	entry store.TrailEntry
-}
-
-func (a audited) SaveContract(ctx context.Context, row store.Contract) error {
-	return a.SaveAudited(ctx, row, a.entry)
 }

@@ -1,4 +1,4 @@
-package standing
+package servicestate
 
 import (
 	"cmp"
@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Sagas says how sagas depend on a consumer. The zero value means not at all.
-type Sagas struct {
+// SagaLinks says how sagas depend on a consumer. The zero value means not at all.
+type SagaLinks struct {
 	// It takes the Answers to their commands, the Events for which their steps wait, or their Commands.
 	Answers  bool `json:"answers,omitempty"`
 	Events   bool `json:"events,omitempty"`
@@ -58,8 +58,8 @@ func (f Feed) name() [2]string           { return [2]string{f.Topic, f.Type} }
 func (f Feed) seen() time.Time           { return f.Seen }
 func (f Feed) seenAt(now time.Time) Feed { f.Seen = now; return f }
 
-// With adds a step or a feed to a list, or replaces the one of its name. A full list stays as it is.
-func With[T link[T]](all []T, one T) []T {
+// WithLink adds a step or a feed to a list, or replaces the one of its name. A full list stays as it is.
+func WithLink[T link[T]](all []T, one T) []T {
 	if i := slices.IndexFunc(all, func(other T) bool { return other.name() == one.name() }); i >= 0 {
 		all[i] = one
 	} else if len(all) < mostLinks {
@@ -69,7 +69,7 @@ func With[T link[T]](all []T, one T) []T {
 }
 
 // Merge returns a copy of what a process knows now, with what only others have seen.
-func (s Sagas) Merge(stored Sagas, now time.Time) Sagas {
+func (s SagaLinks) Merge(stored SagaLinks, now time.Time) SagaLinks {
 	s.Steps, s.Feeds = merge(s.Steps, stored.Steps, now), merge(s.Feeds, stored.Feeds, now)
 	slices.SortStableFunc(s.Steps, func(a, b Step) int { return cmp.Compare(a.Timeout, b.Timeout) })
 	return s
@@ -78,35 +78,35 @@ func (s Sagas) Merge(stored Sagas, now time.Time) Sagas {
 func merge[T link[T]](own, stored []T, now time.Time) []T {
 	all := slices.DeleteFunc(slices.Clone(stored), func(one T) bool { return now.Sub(one.seen()) >= linkLasts })
 	for _, one := range own {
-		all = With(all, one.seenAt(now))
+		all = WithLink(all, one.seenAt(now))
 	}
 	return all
 }
 
 // IsFeeding reports whether a saga of the consumer's service waits for what it publishes to a topic.
-func (s Sagas) IsFeeding(topic string) bool {
+func (s SagaLinks) IsFeeding(topic string) bool {
 	return slices.ContainsFunc(s.Feeds, func(one Feed) bool { return one.Awaited && one.Topic == topic })
 }
 
-// Cause is why timeouts wait for a consumer, although it may have finished its topic. The zero value means that it has not.
-type Cause string
+// HoldCause is why timeouts wait for a consumer, although it may have finished its topic. The zero value means that it has not.
+type HoldCause string
 
 // The causes.
 const (
-	InDeferral Cause = "deferral"
-	InLetter   Cause = "letter"
-	InOutbox   Cause = "outbox"
+	InDeferral HoldCause = "deferral"
+	InLetter   HoldCause = "letter"
+	InOutbox   HoldCause = "outbox"
 )
 
-// Held describes the instances whose timeouts wait for a consumer, as one process has seen them.
-type Held struct {
+// HeldTimeouts describes the instances whose timeouts wait for a consumer, as one process has seen them.
+type HeldTimeouts struct {
 	Sagas []string `json:"sagas,omitempty"`
 	Count int64    `json:"count,omitempty"`
 	// Since is the earliest of their deadlines, and Until the latest.
 	Since time.Time `json:"since,omitzero"`
 	Until time.Time `json:"until,omitzero"`
 	// Cause is that of one of them.
-	Cause Cause     `json:"cause,omitempty"`
+	Cause HoldCause `json:"cause,omitempty"`
 	Seen  time.Time `json:"seen,omitzero"`
 }
 
@@ -114,14 +114,14 @@ type Held struct {
 const HeldFor = 40 * time.Second
 
 // IsHolding reports whether timeouts wait for the consumer.
-func (f Fact) IsHolding(now time.Time) bool {
+func (f Standing) IsHolding(now time.Time) bool {
 	finished, _ := f.HasFinished(f.Held.Since, f.Held.Until)
 	return f.Held.Count > 0 && now.Sub(f.Held.Seen) < HeldFor && (f.Held.Cause != "" || !finished)
 }
 
 // HasFinished reports whether the consumer has acked all that has reached its broker between two times. A loss since the first counts
 // as unfinished, until it is acknowledged. known is false if the broker does not tell.
-func (f Fact) HasFinished(from, until time.Time) (finished, known bool) {
+func (f Standing) HasFinished(from, until time.Time) (finished, known bool) {
 	if f.Loss.Exists() && f.Loss.Since.After(from) {
 		return false, true
 	}

@@ -1,8 +1,4 @@
-// Package traffic keeps the last hour of a database's services, minute by minute: what each consumer has handled, and what
-// the relays have published. Processes add to one record among the contracts, through a [Counter]. The console reads it with [Load].
-//
-// The counts are for the eye. A process that is killed loses those of its last seconds.
-package traffic
+package servicestate
 
 import (
 	"cmp"
@@ -12,18 +8,22 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/roles"
 )
 
+// [Traffic] is the last hour of a database's services, minute by minute: what each consumer has handled, and what
+// the relays have published. Processes add to one record among the contracts, through a [TrafficCounter]. The console reads it with [LoadTraffic].
+//
+// The counts are for the eye. A process that is killed loses those of its last seconds.
+
 const (
-	// Minutes is how many are kept.
-	Minutes = 60
-	// Outbox is the name under which relays count. No consumer's name begins with a space.
-	Outbox = " outbox"
-	// Saga is followed by a saga's name. Its Failed are the timeouts of steps, and its Handled all other events.
-	Saga = " saga "
-	// mostBytes bounds the record, which is read with the contracts. It has room for about 100 busy consumers.
+	// TrafficMinutes is how many are kept.
+	TrafficMinutes = 60
+	// TrafficOutbox is the name under which relays count. No consumer's name begins with a space.
+	TrafficOutbox = " outbox"
+	// TrafficSaga is followed by a saga's name. Its Failed are the timeouts of steps, and its Handled all other events.
+	TrafficSaga = " saga "
+	// mostBytes bounds the record, which a list of the contracts includes. It has room for about 100 busy consumers.
 	mostBytes = 64 << 10
 )
 
@@ -31,7 +31,7 @@ const (
 type Counts struct{ Handled, Duplicates, Failed int64 }
 
 // Hour has the counts of each minute, the oldest first. The last minute is under way.
-type Hour [Minutes]Counts
+type Hour [TrafficMinutes]Counts
 
 // Sum adds up all minutes.
 func (h Hour) Sum() (sum Counts) {
@@ -41,12 +41,12 @@ func (h Hour) Sum() (sum Counts) {
 	return sum
 }
 
-const stored note.Name[Record] = note.Traffic
+const trafficRecord Record[Traffic] = NameTraffic
 
-// Record has the last hour of all that had any traffic in it.
+// Traffic has the last hour of all that had any traffic in it.
 //
 // Invariant: it is stored in JSON.
-type Record struct {
+type Traffic struct {
 	// Minute is the one with which each series begins, in minutes since 1970 by the store's clock.
 	Minute int64             `json:"minute"`
 	Series map[string]series `json:"series"`
@@ -59,22 +59,22 @@ type series struct {
 	Failed     []int64 `json:"failed,omitempty"`
 }
 
-// Load reads the record. It is empty if the store shows no contracts, also for want of a table or a right.
-func Load(ctx context.Context, st *roles.Store) (Record, error) {
+// LoadTraffic reads the record. It is empty if the store shows no contracts, also for want of a table or a right.
+func LoadTraffic(ctx context.Context, st *roles.Store) (Traffic, error) {
 	if st.Contracts == nil {
-		return Record{}, nil
+		return Traffic{}, nil
 	}
-	found, _, err := stored.Read(ctx, st.Contracts)
-	return found, note.UnlessUnprepared(err)
+	found, _, err := trafficRecord.Read(ctx, st)
+	return found, UnlessUnprepared(err)
 }
 
 func minuteOf(at time.Time) int64 { return at.Unix() / 60 }
 
-// HourOf returns the hour up to now, of a consumer or of the [Outbox].
-func (r Record) HourOf(name string, now time.Time) (hour Hour) {
+// HourOf returns the hour up to now, of a consumer or of the [TrafficOutbox].
+func (r Traffic) HourOf(name string, now time.Time) (hour Hour) {
 	own := r.Series[name]
 	for i := range hour {
-		back := r.Minute - minuteOf(now) + int64(Minutes-1-i)
+		back := r.Minute - minuteOf(now) + int64(TrafficMinutes-1-i)
 		at := func(counts []int64) int64 {
 			if back < 0 || back >= int64(len(counts)) {
 				return 0
@@ -101,35 +101,35 @@ func trimmed(counts []int64) []int64 {
 }
 
 // with returns the record as of now, with the batches added. ahead is how far the store's clock is ahead of theirs.
-func (r Record) with(batches []batch, now time.Time, ahead time.Duration) Record {
+func (r Traffic) with(batches []batch, now time.Time, ahead time.Duration) Traffic {
 	hours := make(map[string]Hour, len(r.Series))
 	for name := range r.Series {
 		hours[name] = r.HourOf(name, now)
 	}
 	for _, one := range batches {
 		back := max(minuteOf(now)-minuteOf(one.at.Add(ahead)), 0)
-		if back >= Minutes {
+		if back >= TrafficMinutes {
 			continue
 		}
 		for name, counts := range one.counts {
 			hour := hours[name]
-			sum := &hour[Minutes-1-back]
+			sum := &hour[TrafficMinutes-1-back]
 			*sum = Counts{sum.Handled + counts.Handled, sum.Duplicates + counts.Duplicates, sum.Failed + counts.Failed}
 			hours[name] = hour
 		}
 	}
-	return recordOf(hours, now)
+	return trafficOf(hours, now)
 }
 
-// recordOf takes the busiest first, for as long as there is room.
-func recordOf(hours map[string]Hour, now time.Time) Record {
+// trafficOf takes the busiest first, for as long as there is room.
+func trafficOf(hours map[string]Hour, now time.Time) Traffic {
 	totals := make(map[string]int64, len(hours))
 	for name, hour := range hours {
 		if sum := hour.Sum(); sum != (Counts{}) {
 			totals[name] = sum.Handled + sum.Duplicates + sum.Failed
 		}
 	}
-	next, size := Record{Minute: minuteOf(now), Series: make(map[string]series)}, 0
+	next, size := Traffic{Minute: minuteOf(now), Series: make(map[string]series)}, 0
 	for _, name := range slices.SortedFunc(maps.Keys(totals), func(a, b string) int { return cmp.Or(cmp.Compare(totals[b], totals[a]), cmp.Compare(a, b)) }) {
 		own := seriesOf(hours[name])
 		encoded, _ := json.Marshal(map[string]series{name: own}) // numbers always encode

@@ -1,4 +1,4 @@
-package whole
+package servicestate
 
 import (
 	"cmp"
@@ -11,8 +11,8 @@ import (
 	"github.com/oncebox/oncebox/internal/roles"
 )
 
-// Pause is how long what is held waits before it looks again whether a restore has ended.
-const Pause = 5 * time.Second
+// RestorePause is how long what is held waits before it looks again whether a restore has ended.
+const RestorePause = 5 * time.Second
 
 // LongestEarlyPause is the longest that a replayed answer waits before it looks again whether its saga has caught up.
 const LongestEarlyPause = 2 * time.Second
@@ -24,9 +24,9 @@ const (
 	readTimeout = 5 * time.Second
 )
 
-// Watch follows the state of one store. An operator begins a restore while no process runs, and a service that begins one calls [Outdate].
+// RestoreWatch follows the state of one store. An operator begins a restore while no process runs, and a service that begins one calls [OutdateWatches].
 // So it seldom reads again, unless the state holds work. The zero Watch is ready, and safe for concurrent use.
-type Watch struct {
+type RestoreWatch struct {
 	known atomic.Pointer[reading]
 
 	mu     sync.Mutex
@@ -35,7 +35,7 @@ type Watch struct {
 }
 
 type reading struct {
-	State
+	Restore
 	at    time.Time
 	epoch int64
 }
@@ -43,54 +43,54 @@ type reading struct {
 // epoch is shared by all watches, since the released constructors of their owners have no room for a common one.
 var epoch atomic.Int64
 
-// Outdate makes each [Watch] of the process read again.
-func Outdate() { epoch.Add(1) }
+// OutdateWatches makes each [RestoreWatch] of the process read again.
+func OutdateWatches() { epoch.Add(1) }
 
 func (r *reading) isStale() bool {
 	return r == nil || r.Holds() || r.epoch != epoch.Load() || time.Since(r.at) >= calmLasts
 }
 
 // Known returns the last state that was read, without I/O. It is zero before the first.
-func (w *Watch) Known() State {
+func (w *RestoreWatch) Known() Restore {
 	if known := w.known.Load(); known != nil {
-		return known.State
+		return known.Restore
 	}
-	return State{}
+	return Restore{}
 }
 
 // Read returns the state. It fails only if it has never read one, since it is safe to take a restore for open a little longer. It reads
 // outside any transaction that ctx carries.
-func (w *Watch) Read(ctx context.Context, st *roles.Store) (State, error) {
+func (w *RestoreWatch) Read(ctx context.Context, st *roles.Store) (Restore, error) {
 	switch known := w.known.Load(); {
 	case known == nil:
 		w.mu.Lock()
 	case !known.isStale() || !w.mu.TryLock():
-		return known.State, nil
+		return known.Restore, nil
 	}
 	defer w.mu.Unlock()
 	if time.Since(w.readAt) >= lasts && w.known.Load().isStale() {
 		w.refresh(ctx, st)
 	}
 	if known := w.known.Load(); known != nil {
-		return known.State, nil
+		return known.Restore, nil
 	}
-	return State{}, errors.Join(ctx.Err(), w.err)
+	return Restore{}, errors.Join(ctx.Err(), w.err)
 }
 
 // Renew reads the state now.
-func (w *Watch) Renew(ctx context.Context, st *roles.Store) error {
+func (w *RestoreWatch) Renew(ctx context.Context, st *roles.Store) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.refresh(ctx, st)
 	return cmp.Or(ctx.Err(), w.err)
 }
 
-func (w *Watch) refresh(ctx context.Context, st *roles.Store) {
+func (w *RestoreWatch) refresh(ctx context.Context, st *roles.Store) {
 	asking, cancel := context.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, cancel)()
 	found, err := reading{at: time.Now(), epoch: epoch.Load()}, error(nil)
-	if found.State, err = Load(asking, st); err == nil {
+	if found.Restore, err = LoadRestore(asking, st); err == nil {
 		w.known.Store(&found)
 	}
 	if err == nil || ctx.Err() == nil { // another caller is not to get this one's cancellation
@@ -98,10 +98,10 @@ func (w *Watch) refresh(ctx context.Context, st *roles.Store) {
 	}
 }
 
-// Held is Read for what only a store that [CanHold] does. It asks no other store.
-func (w *Watch) Held(ctx context.Context, st *roles.Store) (State, error) {
-	if w.known.Load() == nil && !CanHold(st) {
-		return State{}, nil
+// Held is Read for what only a store that [CanHoldRestore] does. It asks no other store.
+func (w *RestoreWatch) Held(ctx context.Context, st *roles.Store) (Restore, error) {
+	if w.known.Load() == nil && !CanHoldRestore(st) {
+		return Restore{}, nil
 	}
 	return w.Read(ctx, st)
 }

@@ -1,4 +1,4 @@
-package backup
+package servicestate
 
 import (
 	"context"
@@ -6,10 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/contract/note"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/store"
 )
 
 // A replica that is promoted is a backup of a moment ago. It has all commits from before its last look at a consumer, so that look's
@@ -19,9 +16,9 @@ import (
 const reportedFor = time.Hour
 
 // NoteFailover notes the places if the store has a new timeline, and no sign of a restore. Call it before the process looks at a consumer, and
-// before [whole.Notice]. running means that the process has also used the former server.
+// before [NoticeRestore]. running means that the process has also used the former server.
 func NoteFailover(ctx context.Context, st *roles.Store, running bool) error {
-	state, err := whole.Load(ctx, st)
+	state, err := LoadRestore(ctx, st)
 	if err != nil || st.Watched == nil {
 		return err
 	}
@@ -33,11 +30,11 @@ func NoteFailover(ctx context.Context, st *roles.Store, running bool) error {
 	if err != nil {
 		return err
 	}
-	_, _, err = Record.Change(ctx, st.Contracts, func(noted *Backup) error {
+	_, _, err = BackupRecord.Change(ctx, st, func(noted *Backup) error {
 		if noted.Timeline == timeline {
 			return nil
 		}
-		found, err := read(ctx, st)
+		found, err := readBackup(ctx, st)
 		if state.Open { // the places are in use
 			noted.leaveUnchecked(found.At)
 			return err
@@ -46,7 +43,7 @@ func NoteFailover(ctx context.Context, st *roles.Store, running bool) error {
 		*noted = Backup{Timeline: timeline, Alive: found.At, For: now.UTC(), Places: found.Places}.fitted()
 		return err
 	})
-	return note.UnlessUnprepared(err)
+	return UnlessUnprepared(err)
 }
 
 // leaveUnchecked is for a failover during a restore. It leaves the check to the operator, who is at work already.
@@ -60,9 +57,9 @@ func (b *Backup) leaveUnchecked(alive time.Time) {
 	}
 }
 
-// Lose begins a restore, since the failover that was noticed at a time has lost writes. It reports false if that is known already.
-func Lose(ctx context.Context, in store.Contracts, noticed time.Time) (isNews bool, err error) {
-	noted, _, err := Record.Change(ctx, in, func(noted *Backup) error {
+// BeginAfterFailover begins a restore, since the failover that was noticed at a time has lost writes. It reports false if that is known already.
+func BeginAfterFailover(ctx context.Context, st *roles.Store, noticed time.Time) (isNews bool, err error) {
+	noted, _, err := BackupRecord.Change(ctx, st, func(noted *Backup) error {
 		if noted.Timeline != "" && !noted.For.Before(noticed) { // a later failover has the same places, or later ones
 			noted.At, noted.Sure = noted.Alive, true
 		}
@@ -74,11 +71,11 @@ func Lose(ctx context.Context, in store.Contracts, noticed time.Time) (isNews bo
 	if noted.Timeline == "" {
 		noted = Backup{For: noticed}
 	}
-	return whole.BeginOnce(ctx, in, noted.At, noted.For)
+	return BeginRestoreOnce(ctx, st, noted.At, noted.For)
 }
 
 // HasLost reports whether the open restore is that of a failover.
-func (b Backup) HasLost(state whole.State) bool {
+func (b Backup) HasLost(state Restore) bool {
 	return b.Timeline != "" && state.Open && b.For.Equal(state.Until)
 }
 

@@ -1,4 +1,4 @@
-package traffic_test
+package servicestate_test
 
 import (
 	"context"
@@ -13,23 +13,30 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/traffic"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 )
 
-// watched is a store that counts its calls for contracts, and can be down, or lose the answer to a save.
+// watched is a store that counts its calls for contracts and the rows that they read, and can be down, or lose the answer to a save.
 type watched struct {
 	*memory.Store
-	calls      atomic.Int64
-	down, mute atomic.Bool
+	calls, rows atomic.Int64
+	down, mute  atomic.Bool
 }
 
 func (w *watched) Contracts(ctx context.Context) ([]store.Contract, error) {
+	rows, err := w.Store.Contracts(ctx)
+	w.rows.Add(int64(len(rows)))
+	return rows, err
+}
+
+func (w *watched) Contract(ctx context.Context, name string) (store.Contract, error) {
 	if w.calls.Add(1); w.down.Load() {
-		return nil, store.ErrUnavailable
+		return store.Contract{}, store.ErrUnavailable
 	}
-	return w.Store.Contracts(ctx)
+	w.rows.Add(1)
+	return w.Store.Contract(ctx, name)
 }
 
 func (w *watched) SaveContract(ctx context.Context, row store.Contract) error {
@@ -41,9 +48,9 @@ func (w *watched) SaveContract(ctx context.Context, row store.Contract) error {
 }
 
 // process runs a counter until stop, or the end of the test.
-func (w *watched) process(t *testing.T) (counter *traffic.Counter, stop func()) {
+func (w *watched) process(t *testing.T) (counter *servicestate.TrafficCounter, stop func()) {
 	t.Helper()
-	counter = traffic.NewCounter()
+	counter = servicestate.NewTrafficCounter()
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { counter.Keep(ctx, roles.Of(w), slog.New(slog.DiscardHandler)) })
@@ -52,10 +59,10 @@ func (w *watched) process(t *testing.T) (counter *traffic.Counter, stop func()) 
 	return counter, stop
 }
 
-func (w *watched) hourOf(t *testing.T, name string) traffic.Hour {
+func (w *watched) hourOf(t *testing.T, name string) servicestate.Hour {
 	t.Helper()
 	synctest.Wait()
-	record, err := traffic.Load(t.Context(), roles.Of(w.Store))
+	record, err := servicestate.LoadTraffic(t.Context(), roles.Of(w.Store))
 	require.NoError(t, err)
 	now, err := w.Now(t.Context())
 	require.NoError(t, err)
@@ -71,7 +78,7 @@ func TestKeep_AddsUpProcessesByTheMinute(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(t *testing.T, st *watched) {
 		st.Advance(5 * time.Hour) // the store's clock counts
-		var tallies []*traffic.Tally
+		var tallies []*servicestate.Tally
 		for range 20 {
 			counter, _ := st.process(t)
 			tallies = append(tallies, counter.Of("billing"))
@@ -79,16 +86,35 @@ func TestKeep_AddsUpProcessesByTheMinute(t *testing.T) {
 		time.Sleep(time.Second / 2)
 		for second := range 3 * 60 {
 			for _, one := range tallies {
-				one.Add(traffic.Counts{Handled: int64(1 + second/60), Duplicates: int64(second / 120), Failed: 1})
+				one.Add(servicestate.Counts{Handled: int64(1 + second/60), Duplicates: int64(second / 120), Failed: 1})
 			}
 			time.Sleep(time.Second)
 		}
-		time.Sleep(traffic.SavedWithin)
+		time.Sleep(servicestate.SavedWithin)
 		hour := st.hourOf(t, "billing")
-		require.Equal(t, []traffic.Counts{{}, {1200, 0, 1200}, {2400, 0, 1200}, {3600, 1200, 1200}, {}}, hour[traffic.Minutes-5:])
+		require.Equal(t, []servicestate.Counts{{}, {1200, 0, 1200}, {2400, 0, 1200}, {3600, 1200, 1200}, {}}, hour[servicestate.TrafficMinutes-5:])
 		require.Zero(t, st.hourOf(t, "shipping"))
 		time.Sleep(58 * time.Minute)
-		require.Equal(t, traffic.Counts{Handled: 3600, Duplicates: 1200, Failed: 1200}, st.hourOf(t, "billing").Sum())
+		require.Equal(t, servicestate.Counts{Handled: 3600, Duplicates: 1200, Failed: 1200}, st.hourOf(t, "billing").Sum())
+	})
+}
+
+func TestKeep_ReadsOneRowHoweverManyConsumersThereAre(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T, st *watched) {
+		const consumers, processes = 50, 20
+		for i := range consumers {
+			require.NoError(t, st.Store.SaveContract(t.Context(), store.Contract{Consumer: fmt.Sprint("c", i), Revision: 1, Terms: []byte(`{}`)}))
+		}
+		for range processes {
+			counter, _ := st.process(t)
+			for i := range consumers {
+				counter.Of(fmt.Sprint("c", i)).Add(servicestate.Counts{Handled: 1})
+			}
+		}
+		time.Sleep(time.Minute)
+		require.EqualValues(t, processes, st.hourOf(t, "c49").Sum().Handled)
+		require.EqualValues(t, processes, st.rows.Load())
 	})
 }
 
@@ -100,7 +126,7 @@ func TestKeep_CostsAMessageAndAnIdleProcessNoCall(t *testing.T) {
 		time.Sleep(time.Hour)
 		require.Zero(t, st.calls.Load())
 		for range 6000 {
-			tally.Add(traffic.Counts{Handled: 1})
+			tally.Add(servicestate.Counts{Handled: 1})
 			time.Sleep(10 * time.Millisecond)
 		}
 		time.Sleep(time.Hour)
@@ -113,14 +139,14 @@ func TestKeep_OutlastsAnOutageAndSavesAtItsEnd(t *testing.T) {
 	inBubble(t, func(t *testing.T, st *watched) {
 		counter, stop := st.process(t)
 		st.down.Store(true)
-		counter.Of("billing").Add(traffic.Counts{Failed: 7})
+		counter.Of("billing").Add(servicestate.Counts{Failed: 7})
 		time.Sleep(5 * time.Minute)
 		st.down.Store(false)
 		time.Sleep(30 * time.Second)
-		require.Equal(t, traffic.Counts{Failed: 7}, st.hourOf(t, "billing")[traffic.Minutes-6], "in the minute in which they have failed")
-		counter.Of("billing").Add(traffic.Counts{Handled: 2})
+		require.Equal(t, servicestate.Counts{Failed: 7}, st.hourOf(t, "billing")[servicestate.TrafficMinutes-6], "in the minute in which they have failed")
+		counter.Of("billing").Add(servicestate.Counts{Handled: 2})
 		stop()
-		require.Equal(t, traffic.Counts{Handled: 2, Failed: 7}, st.hourOf(t, "billing").Sum())
+		require.Equal(t, servicestate.Counts{Handled: 2, Failed: 7}, st.hourOf(t, "billing").Sum())
 	})
 }
 
@@ -129,9 +155,9 @@ func TestKeep_CountsNothingTwiceIfAnAnswerIsLost(t *testing.T) {
 	inBubble(t, func(t *testing.T, st *watched) {
 		counter, _ := st.process(t)
 		st.mute.Store(true)
-		counter.Of("billing").Add(traffic.Counts{Handled: 3})
+		counter.Of("billing").Add(servicestate.Counts{Handled: 3})
 		time.Sleep(5 * time.Minute)
-		require.Equal(t, traffic.Counts{Handled: 3}, st.hourOf(t, "billing").Sum())
+		require.Equal(t, servicestate.Counts{Handled: 3}, st.hourOf(t, "billing").Sum())
 	})
 }
 
@@ -147,14 +173,14 @@ func TestKeep_StoresABoundedAmount(t *testing.T) {
 		}
 		for range 70 {
 			for i := range 300 {
-				counter.Of(fmt.Sprint("consumer-", i)).Add(traffic.Counts{Handled: int64(1000 + i), Duplicates: 10, Failed: 1})
+				counter.Of(fmt.Sprint("consumer-", i)).Add(servicestate.Counts{Handled: int64(1000 + i), Duplicates: 10, Failed: 1})
 			}
 			time.Sleep(time.Minute)
 		}
 		require.LessOrEqual(t, size(), 65<<10)
 		require.EqualValues(t, 59*1210, st.hourOf(t, "consumer-210").Sum().Handled, "the 90 busiest are whole")
 		time.Sleep(time.Hour)
-		counter.Of("billing").Add(traffic.Counts{Handled: 1})
+		counter.Of("billing").Add(servicestate.Counts{Handled: 1})
 		time.Sleep(time.Minute)
 		require.Less(t, size(), 100, "what has had no traffic for an hour is gone")
 	})

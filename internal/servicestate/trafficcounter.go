@@ -1,4 +1,4 @@
-package traffic
+package servicestate
 
 import (
 	"context"
@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
@@ -27,27 +26,27 @@ const (
 	mostConflicts = 3
 )
 
-// Counter counts in memory for one process. A message costs it one atomic addition, and an idle process no statement.
-type Counter struct {
+// TrafficCounter counts in memory for one process. A message costs it one atomic addition, and an idle process no statement.
+type TrafficCounter struct {
 	due chan struct{} // has a value if there is something to save
 
 	mu      sync.Mutex // guards tallies
 	tallies map[string]*Tally
 }
 
-// NewCounter returns a counter that saves nothing until [Counter.Keep] runs.
-func NewCounter() *Counter {
-	return &Counter{due: make(chan struct{}, 1), tallies: make(map[string]*Tally)}
+// NewTrafficCounter returns a counter that saves nothing until [TrafficCounter.Keep] runs.
+func NewTrafficCounter() *TrafficCounter {
+	return &TrafficCounter{due: make(chan struct{}, 1), tallies: make(map[string]*Tally)}
 }
 
 // Tally counts under one name. It is safe for concurrent use.
 type Tally struct {
-	of                          *Counter
+	of                          *TrafficCounter
 	handled, duplicates, failed atomic.Int64
 }
 
-// Of returns the tally of a consumer, or of the [Outbox].
-func (c *Counter) Of(name string) *Tally {
+// Of returns the tally of a consumer, or of the [TrafficOutbox].
+func (c *TrafficCounter) Of(name string) *Tally {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.tallies[name] == nil {
@@ -69,7 +68,7 @@ func (t *Tally) add(to *atomic.Int64, count int64) {
 	}
 }
 
-func (c *Counter) wake() {
+func (c *TrafficCounter) wake() {
 	select {
 	case c.due <- struct{}{}:
 	default:
@@ -83,7 +82,7 @@ type batch struct {
 }
 
 // cut appends all that was counted since the last cut, if there is any.
-func (c *Counter) cut(unsaved []batch, at time.Time) []batch {
+func (c *TrafficCounter) cut(unsaved []batch, at time.Time) []batch {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	next := batch{at, make(map[string]Counts)}
@@ -95,12 +94,12 @@ func (c *Counter) cut(unsaved []batch, at time.Time) []batch {
 	if len(next.counts) > 0 {
 		unsaved = append(unsaved, next)
 	}
-	return slices.DeleteFunc(unsaved, func(one batch) bool { return at.Sub(one.at) > Minutes*time.Minute })
+	return slices.DeleteFunc(unsaved, func(one batch) bool { return at.Sub(one.at) > TrafficMinutes*time.Minute })
 }
 
 // Keep saves the counts until ctx ends, and then once more. It keeps them through an outage of the store, and does nothing
 // on a store without contracts.
-func (c *Counter) Keep(ctx context.Context, st *roles.Store, logger *slog.Logger) {
+func (c *TrafficCounter) Keep(ctx context.Context, st *roles.Store, logger *slog.Logger) {
 	if st.Contracts == nil || st.Clock == nil {
 		return
 	}
@@ -110,15 +109,15 @@ func (c *Counter) Keep(ctx context.Context, st *roles.Store, logger *slog.Logger
 		if !deadline.Sleep(ctx, rand.N(cutEvery/2)) { // all processes cut at the same time
 			break
 		}
-		if unsaved = save(ctx, st, logger, unsaved, saveTimeout); len(unsaved) > 0 {
+		if unsaved = saveCounts(ctx, st, logger, unsaved, saveTimeout); len(unsaved) > 0 {
 			c.wake()
 		}
 	}
-	save(context.WithoutCancel(ctx), st, logger, c.cut(unsaved, time.Now()), lastTimeout) // or a deployment would leave a dent
+	saveCounts(context.WithoutCancel(ctx), st, logger, c.cut(unsaved, time.Now()), lastTimeout) // or a deployment would leave a dent
 }
 
 // awaitCut waits for a count, and then for the end of its batch. It reports false if ctx has ended.
-func (c *Counter) awaitCut(ctx context.Context) bool {
+func (c *TrafficCounter) awaitCut(ctx context.Context) bool {
 	select {
 	case <-ctx.Done():
 		return false
@@ -127,22 +126,22 @@ func (c *Counter) awaitCut(ctx context.Context) bool {
 	}
 }
 
-// save returns the batches that are left for the next time. A write that has failed may have committed, so its batches are not left.
-func save(ctx context.Context, st *roles.Store, logger *slog.Logger, batches []batch, timeout time.Duration) (left []batch) {
+// saveCounts returns the batches that are left for the next time. A write that has failed may have committed, so its batches are not left.
+func saveCounts(ctx context.Context, st *roles.Store, logger *slog.Logger, batches []batch, timeout time.Duration) (left []batch) {
 	if len(batches) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for range mostConflicts {
-		before, revision, err := stored.Read(ctx, st.Contracts)
+		before, revision, err := trafficRecord.Read(ctx, st)
 		var now time.Time
 		if err == nil { // after the record, so that it is not before its minute
 			now, err = st.Clock.Now(ctx)
 		}
 		if err == nil {
-			err = stored.Save(ctx, st.Contracts, before.with(batches, now, time.Until(now)), revision)
-		} else if !note.IsUnprepared(err) {
+			err = trafficRecord.Save(ctx, st, before.with(batches, now, time.Until(now)), revision)
+		} else if !IsUnprepared(err) {
 			return batches
 		}
 		if errors.Is(err, store.ErrConflict) {

@@ -1,4 +1,4 @@
-package lifecycle
+package servicestate
 
 import (
 	"context"
@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
@@ -20,8 +19,8 @@ const (
 	VerbResume = "resume"
 )
 
-// Order is an operator's request to pause or resume a consumer.
-type Order struct {
+// PauseOrder is an operator's request to pause or resume a consumer.
+type PauseOrder struct {
 	Consumer, Who, Why string
 	// Now is the store's time.
 	Now time.Time
@@ -31,7 +30,7 @@ type Order struct {
 
 // The refusals of [Pause]. None has the consumer's name, since an unknown one may be a key.
 var (
-	ErrNoRole = errors.New("this store can't pause a consumer (store.Lifecycle): on Redis and DynamoDB, the claims that its backlog needs " +
+	ErrNoPauses = errors.New("this store can't pause a consumer (store.Lifecycle): on Redis and DynamoDB, the claims that its backlog needs " +
 		"would expire; stop its processes instead")
 	ErrNotInService = errors.New("no service subscribes for a consumer of this name: jobs, endpoints, observers, processors of cqrs " +
 		"and consumers on a router of your own can't be paused")
@@ -67,24 +66,23 @@ func ContractOf(ctx context.Context, in store.Lifecycle, consumer string) (*cont
 }
 
 // Pause stops a consumer in all its processes, and records that in the audit trail. changed is false if it was paused already.
-func Pause(ctx context.Context, st *roles.Store, order Order) (changed bool, err error) {
-	in := st.Lifecycle
-	if in == nil {
-		return false, ErrNoRole
+func Pause(ctx context.Context, st *roles.Store, order PauseOrder) (changed bool, err error) {
+	if st.Lifecycle == nil {
+		return false, ErrNoPauses
 	}
-	own, err := ContractOf(ctx, in, order.Consumer)
+	own, err := ContractOf(ctx, st.Lifecycle, order.Consumer)
 	if err == nil {
 		err = MayPause(own, order.Now)
 	}
 	if errors.Is(err, ErrNotInService) && own.Last() == nil { // it may have been added after the backup
-		if restore, _ := whole.Load(ctx, st); restore.Open {
+		if restore, _ := LoadRestore(ctx, st); restore.Open {
 			err = nil
 		}
 	}
 	if err != nil {
 		return false, err
 	}
-	err = order.carryOut(ctx, in, VerbPause, func(s State) {
+	err = order.carryOut(ctx, st, VerbPause, func(s Lifecycle) {
 		if changed = s.Paused[order.Consumer].IsZero(); changed {
 			s.Paused[order.Consumer] = order.Now.UTC()
 		}
@@ -94,12 +92,11 @@ func Pause(ctx context.Context, st *roles.Store, order Order) (changed bool, err
 
 // Resume ends a pause, and records that in the audit trail. changed is false if there was none. The consumer's claims are kept for as long
 // again as it was paused, and at least for an hour: messages without a timestamp don't show how far it is behind.
-func Resume(ctx context.Context, st *roles.Store, order Order) (changed bool, err error) {
-	in := st.Lifecycle
-	if in == nil {
-		return false, ErrNoRole
+func Resume(ctx context.Context, st *roles.Store, order PauseOrder) (changed bool, err error) {
+	if st.Lifecycle == nil {
+		return false, ErrNoPauses
 	}
-	err = order.carryOut(ctx, in, VerbResume, func(s State) {
+	err = order.carryOut(ctx, st, VerbResume, func(s Lifecycle) {
 		var since time.Time
 		if since, changed = s.Paused[order.Consumer]; changed {
 			delete(s.Paused, order.Consumer)
@@ -109,12 +106,11 @@ func Resume(ctx context.Context, st *roles.Store, order Order) (changed bool, er
 	return changed, err
 }
 
-func (o Order) carryOut(ctx context.Context, in store.Lifecycle, verb string, edit func(State)) error {
-	_, err := Change(ctx, in, edit, func(ctx context.Context, record store.Contract) error {
-		if o.Dry {
-			return nil
-		}
-		return in.SaveAudited(ctx, record, store.TrailEntry{Consumer: o.Consumer, Verb: verb, Who: o.Who, Why: o.Why})
-	})
+func (o PauseOrder) carryOut(ctx context.Context, st *roles.Store, verb string, edit func(Lifecycle)) error {
+	save := audited(st, store.TrailEntry{Consumer: o.Consumer, Verb: verb, Who: o.Who, Why: o.Why})
+	if o.Dry {
+		save = func(context.Context, store.Contract) error { return nil }
+	}
+	_, err := changeLifecycle(ctx, st, edit, save)
 	return err
 }

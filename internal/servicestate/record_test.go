@@ -1,4 +1,4 @@
-package note_test
+package servicestate_test
 
 import (
 	"context"
@@ -8,22 +8,20 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/destination"
-	"github.com/oncebox/oncebox/internal/lifecycle"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 )
 
 type count struct{ N int }
 
-const counter note.Name[count] = " counter"
+const counter servicestate.Record[count] = " counter"
 
 func TestChange_BeginsAgainAfterAFasterSave(t *testing.T) {
 	t.Parallel()
-	st := memory.New()
+	st := roles.Of(memory.New())
 	value, revision, err := counter.Change(t.Context(), st, func(c *count) error {
 		if c.N == 0 {
 			require.NoError(t, counter.Save(t.Context(), st, count{10}, 0))
@@ -38,7 +36,7 @@ func TestChange_BeginsAgainAfterAFasterSave(t *testing.T) {
 
 func TestChange_SavesNeitherAFailedNorAnEmptyEdit(t *testing.T) {
 	t.Parallel()
-	st, refused := memory.New(), errors.New("refused")
+	st, refused := roles.Of(memory.New()), errors.New("refused")
 	_, _, err := counter.Change(t.Context(), st, func(c *count) error { c.N++; return refused })
 	require.ErrorIs(t, err, refused)
 	_, revision, err := counter.Change(t.Context(), st, func(*count) error { return nil })
@@ -63,14 +61,14 @@ func TestRecords_KeepTheirBytesAndAreNoConsumers(t *testing.T) {
 	ctx, st := t.Context(), memory.New()
 	billing := store.Contract{Consumer: "billing", Revision: 1, Terms: []byte(`{}`)}
 	require.NoError(t, st.SaveContract(ctx, billing))
-	require.NoError(t, whole.Declare(ctx, st, noon, true))
+	require.NoError(t, servicestate.DeclareRestore(ctx, roles.Of(neverListed{st}), noon, true))
 	require.NoError(t, destination.NoteCall(ctx, roles.Of(stoppedClock{st})))
 	last, err := destination.Read(ctx, roles.Of(st))
 	require.NoError(t, err)
 	require.NoError(t, last.Replace(ctx, destination.Broker{Kind: destination.NATS}, noon))
-	_, err = lifecycle.Change(ctx, neverListed{st}, func(s lifecycle.State) { s.Paused["billing"] = noon }, st.SaveContract)
+	_, err = servicestate.ChangeLifecycle(ctx, roles.Of(neverListed{st}), func(s servicestate.Lifecycle) { s.Paused["billing"] = noon })
 	require.NoError(t, err)
-	state, err := lifecycle.Read(ctx, neverListed{st})
+	state, err := servicestate.ReadLifecycle(ctx, roles.Of(neverListed{st}))
 	require.NoError(t, err)
 	require.EqualValues(t, 1, state.Revision)
 
@@ -89,7 +87,7 @@ func TestRecords_KeepTheirBytesAndAreNoConsumers(t *testing.T) {
 		" scheduled": `{"last_call":"2026-01-02T12:00:00Z"}`,
 		"billing":    `{}`,
 	}, stored)
-	consumers, err := note.Consumers(ctx, st)
+	consumers, err := servicestate.ConsumerContracts(ctx, st)
 	require.NoError(t, err)
 	require.Equal(t, []store.Contract{billing}, consumers)
 }

@@ -1,6 +1,4 @@
-// Package backup keeps where the consumers stood when a backup was taken. The restored store shows that only until a service starts, so
-// it is noted before: when a restore is begun, or suspected. The services then rewind their groups to those places.
-package backup
+package servicestate
 
 import (
 	"context"
@@ -11,16 +9,16 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/horizon"
-	"github.com/oncebox/oncebox/internal/restore/whole"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/standing"
 	"github.com/oncebox/oncebox/store"
 )
 
-// Record is empty unless a restore is under way or suspected, or has ended before some consumer was rewound.
-const Record note.Name[Backup] = note.Backup
+// A [Backup] says where the consumers stood when a backup was taken. The restored store shows that only until a service starts, so
+// it is noted before: when a restore is begun, or suspected. The services then rewind their groups to those places.
+
+// BackupRecord is empty unless a restore is under way or suspected, or has ended before some consumer was rewound.
+const BackupRecord Record[Backup] = NameBackup
 
 // Backup is what a restored store shows of its last moments.
 //
@@ -66,18 +64,18 @@ const (
 	unsure = 5 * time.Minute
 )
 
-// Look returns what is to be noted for a restore that begins now. A place or a time that was noted earlier stays, if services have run
+// LookAtBackup returns what is to be noted for a restore that begins now. A place or a time that was noted earlier stays, if services have run
 // on the restored store since. taken is when an operator says that the backup was taken, or zero.
-func Look(ctx context.Context, st *roles.Store, taken time.Time) (Backup, error) {
-	found, err := read(ctx, st)
+func LookAtBackup(ctx context.Context, st *roles.Store, taken time.Time) (Backup, error) {
+	found, err := readBackup(ctx, st)
 	if err != nil {
 		return found, err
 	}
-	state, err := whole.Load(ctx, st)
+	state, err := LoadRestore(ctx, st)
 	if err != nil {
 		return found, err
 	}
-	noted, _, err := Record.Read(ctx, st.Contracts)
+	noted, _, err := BackupRecord.Read(ctx, st)
 	if state.Sign != "" && !noted.At.IsZero() {
 		noted.before(taken)
 		return noted, err
@@ -110,9 +108,9 @@ func (b Backup) unfinished() map[string]Place {
 	return places
 }
 
-// End forgets all but the places of the services' consumers that were not rewound, and returns their names.
-func End(ctx context.Context, in store.Contracts) (left []string, err error) {
-	_, _, err = Record.Change(ctx, in, func(noted *Backup) error {
+// EndBackup forgets all but the places of the services' consumers that were not rewound, and returns their names.
+func EndBackup(ctx context.Context, st *roles.Store) (left []string, err error) {
+	_, _, err = BackupRecord.Change(ctx, st, func(noted *Backup) error {
 		places := noted.unfinished()
 		maps.DeleteFunc(places, func(_ string, one Place) bool { return one.Topic == "" || noted.For.IsZero() })
 		if left = slices.Sorted(maps.Keys(places)); len(left) > 0 {
@@ -126,27 +124,27 @@ func End(ctx context.Context, in store.Contracts) (left []string, err error) {
 }
 
 // Unreplayed returns a loss for each consumer that has run since a restore, in a release that has not rewound it.
-func Unreplayed(ctx context.Context, st *roles.Store, facts standing.Facts) (map[string]standing.Loss, error) {
-	noted, _, err := Record.Read(ctx, st.Contracts)
+func Unreplayed(ctx context.Context, st *roles.Store, facts Standings) (map[string]Loss, error) {
+	noted, _, err := BackupRecord.Read(ctx, st)
 	places := noted.unfinished()
 	maps.DeleteFunc(places, func(name string, one Place) bool { return !one.Log || !facts[name].At.Before(noted.For) })
 	if err != nil || len(places) == 0 || noted.Timeline != "" || st.Watched == nil {
-		return nil, note.UnlessUnprepared(err)
+		return nil, UnlessUnprepared(err)
 	}
 	overview, err := st.Watched.Overview(ctx) // release d158059e seldom renews its contract
-	losses := make(map[string]standing.Loss)
+	losses := make(map[string]Loss)
 	for name, place := range places {
 		hasReported := slices.ContainsFunc(overview.Consumers, func(one store.ConsumerState) bool { return one.Name == name && one.SeenAt.After(noted.For) })
 		if hasReported || facts[name].Alive.After(noted.For) {
-			losses[name] = standing.Loss{Since: noted.For, After: place.To.Time, Unreplayed: true}
+			losses[name] = Loss{Since: noted.For, After: place.To.Time, Unreplayed: true}
 		}
 	}
 	return losses, err
 }
 
-// Forget is for a consumer that an operator has rewound.
-func Forget(ctx context.Context, in store.Contracts, consumer string) error {
-	_, _, err := Record.Change(ctx, in, func(noted *Backup) error {
+// ForgetPlace is for a consumer that an operator has rewound.
+func ForgetPlace(ctx context.Context, st *roles.Store, consumer string) error {
+	_, _, err := BackupRecord.Change(ctx, st, func(noted *Backup) error {
 		if place, has := noted.Places[consumer]; has {
 			noted.Places[consumer] = Place{Topic: place.Topic, Rewound: true}
 		}
@@ -155,11 +153,11 @@ func Forget(ctx context.Context, in store.Contracts, consumer string) error {
 	return err
 }
 
-func read(ctx context.Context, st *roles.Store) (found Backup, err error) {
+func readBackup(ctx context.Context, st *roles.Store) (found Backup, err error) {
 	found.Places = make(map[string]Place)
 	overview, noOverview := st.Watched.Overview(ctx)
-	rows, noContracts := note.Consumers(ctx, st.Contracts)
-	facts, noFacts := standing.Load(ctx, st)
+	rows, noContracts := ConsumerContracts(ctx, st.Contracts)
+	facts, noFacts := LoadStandings(ctx, st)
 	if err := errors.Join(noOverview, noContracts, noFacts); err != nil {
 		return found, err
 	}
@@ -220,9 +218,9 @@ func (b *Backup) before(at time.Time) {
 	}
 }
 
-// Save replaces what is noted.
-func Save(ctx context.Context, in store.Contracts, b Backup) error {
-	_, _, err := Record.Change(ctx, in, func(noted *Backup) error { *noted = b.fitted(); return nil })
+// SaveBackup replaces what is noted.
+func SaveBackup(ctx context.Context, st *roles.Store, b Backup) error {
+	_, _, err := BackupRecord.Change(ctx, st, func(noted *Backup) error { *noted = b.fitted(); return nil })
 	return err
 }
 
@@ -238,16 +236,16 @@ func (b Backup) fitted() Backup {
 	return b
 }
 
-// Suspect notes the places, unless that has been done. Call it when there is a sign of a restore, before the process gives one of life.
-func Suspect(ctx context.Context, st *roles.Store) error {
+// SuspectBackup notes the places, unless that has been done. Call it when there is a sign of a restore, before the process gives one of life.
+func SuspectBackup(ctx context.Context, st *roles.Store) error {
 	if st.Watched == nil {
 		return nil
 	}
-	_, _, err := Record.Change(ctx, st.Contracts, func(noted *Backup) error {
+	_, _, err := BackupRecord.Change(ctx, st, func(noted *Backup) error {
 		if !noted.At.IsZero() && noted.For.IsZero() {
 			return nil
 		}
-		found, err := read(ctx, st)
+		found, err := readBackup(ctx, st)
 		if !noted.At.IsZero() { // the backup was taken during a restore
 			found.continues(*noted)
 		}

@@ -1,8 +1,4 @@
-// Package lenient tells the consumers and sagas that keep the rules of an earlier release for their calls and keys.
-//
-// The fact is in the contracts. A service stores it for its subscribing consumers, and Postgres and MongoDB store it for all
-// that are registered when the database is upgraded. One without a contract may have been idle until then, so it goes by the others.
-package lenient
+package servicestate
 
 import (
 	"context"
@@ -12,30 +8,34 @@ import (
 	"sync/atomic"
 
 	"github.com/oncebox/oncebox/internal/contract"
-	"github.com/oncebox/oncebox/internal/contract/note"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
-// Terms is the contract of a consumer of which nothing is known but that it is lenient.
-const Terms = `{"reading":"lenient"}`
+// Some consumers and sagas are lenient: they keep the rules of an earlier release for their calls and keys.
+//
+// The fact is in the contracts. A service stores it for its subscribing consumers, and Postgres and MongoDB store it for all
+// that are registered when the database is upgraded. One without a contract may have been idle until then, so it goes by the others.
 
-// Fact remembers the rules of one consumer or saga. The zero Fact is ready, and safe for concurrent use.
-type Fact struct {
+// LenientTerms is the contract of a consumer of which nothing is known but that it is lenient.
+const LenientTerms = `{"reading":"lenient"}`
+
+// Leniency remembers the rules of one consumer or saga. The zero Fact is ready, and safe for concurrent use.
+type Leniency struct {
 	known atomic.Pointer[contract.Reading]
 }
 
-// Read reports whether the consumer or saga of that name is lenient; see [Fact.Rules].
-func (f *Fact) Read(ctx context.Context, st *roles.Store, name string) (bool, error) {
+// Read reports whether the consumer or saga of that name is lenient; see [Leniency.Rules].
+func (f *Leniency) Read(ctx context.Context, st *roles.Store, name string) (bool, error) {
 	rules, err := f.Rules(ctx, st, name)
 	return rules == contract.Lenient, err
 }
 
 // Rules returns those under which the consumer or saga of that name began. Its own tables must exist. Without a contract of its own,
 // it is strict only if there are contracts, and all are. The first answer stays.
-func (f *Fact) Rules(ctx context.Context, st *roles.Store, name string) (contract.Reading, error) {
+func (f *Leniency) Rules(ctx context.Context, st *roles.Store, name string) (contract.Reading, error) {
 	if f.known.Load() == nil {
-		rules, err := read(ctx, st, name)
+		rules, err := readRules(ctx, st, name)
 		if err != nil {
 			return contract.Guessing, err
 		}
@@ -44,8 +44,8 @@ func (f *Fact) Rules(ctx context.Context, st *roles.Store, name string) (contrac
 	return *f.known.Load(), nil
 }
 
-func read(ctx context.Context, st *roles.Store, name string) (contract.Reading, error) {
-	all, err := note.Consumers(ctx, st.Contracts)
+func readRules(ctx context.Context, st *roles.Store, name string) (contract.Reading, error) {
+	all, err := ConsumerContracts(ctx, st.Contracts)
 	switch {
 	case errors.Is(err, store.ErrNoTables): // the schema is still that of a31056e4
 		return contract.Lenient, nil
@@ -64,13 +64,13 @@ func read(ctx context.Context, st *roles.Store, name string) (contract.Reading, 
 		return contract.Guessing, nil
 	}
 	// The others may be retired. If this fails, the next process tries again.
-	_ = st.Contracts.SaveContract(ctx, store.Contract{Consumer: name, Revision: 1, Terms: []byte(Terms)})
+	_ = st.Contracts.SaveContract(ctx, store.Contract{Consumer: name, Revision: 1, Terms: []byte(LenientTerms)})
 	return contract.Lenient, nil
 }
 
 // AllStrict reports whether a store has consumers with contracts, and none of them began under an earlier release.
 func AllStrict(rows []store.Contract) bool {
-	consumers, _ := note.Split(rows)
+	consumers, _ := SplitContracts(rows)
 	return len(consumers) > 0 && !slices.ContainsFunc(consumers, func(one store.Contract) bool { return rulesOf(one) != contract.Strict })
 }
 

@@ -1,0 +1,36 @@
+package deployment
+
+import (
+	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/internal/destination"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/horizon"
+)
+
+// Abilities has a field for each optional role of a broker's connection, which is zero if the connection lacks that role.
+// Package broker says what a service then can't do.
+type Abilities struct {
+	Watched    horizon.Watched
+	Pausable   horizon.Pausable
+	Log        horizon.Log
+	Positioned horizon.Positioned
+	Fed        feedback.Fed
+	// Destination has the roles [destination.Named] and [destination.Refusing].
+	Destination destination.Sink
+	// Queues means that the broker gives each message to only one of its readers.
+	Queues bool
+	// Runs means that the connection lasts between messages, unlike that of a function on AWS Lambda.
+	Runs bool
+}
+
+// AbilitiesOf finds out what a connection can do. Call it once, where the connection is made, and pass the result on.
+func AbilitiesOf(connection broker.Connection) Abilities {
+	found := Abilities{Destination: *destination.Behind(connection), Runs: true}
+	found.Watched, _ = connection.(horizon.Watched)
+	found.Pausable, _ = connection.(horizon.Pausable)
+	found.Log, _ = connection.(horizon.Log)
+	found.Positioned, _ = connection.(horizon.Positioned)
+	found.Fed, _ = connection.(feedback.Fed)
+	_, found.Queues = connection.(destination.Queues)
+	return found
+}

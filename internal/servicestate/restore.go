@@ -1,0 +1,165 @@
+package servicestate
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/store"
+)
+
+// A restore is one state of the whole store. A backup does not know the consumers and sagas that were first used
+// after it, so no list of them would do.
+
+const restoreRecord Record[Restore] = NameRestore
+
+// Restore is what a store keeps of its last restore. It is zero if there was none. Its times are by the store's clock.
+//
+// Invariant: it is stored in JSON.
+type Restore struct {
+	// Until is the time up to which all records and instances may be missing.
+	Until time.Time `json:"distrusted_until"`
+	// From is a time before all that is missing, or zero if that is unknown.
+	From time.Time `json:"from,omitzero"`
+	// Open means that the replay has not caught up. Ended is when it had, or zero.
+	Open  bool      `json:"open,omitempty"`
+	Ended time.Time `json:"ended,omitzero"`
+	// Home is the last result of [roles.Housed].Home that anybody has vouched for.
+	Home string `json:"home,omitempty"`
+	// Server is what follows in that result, and changes with each start of the server.
+	Server string `json:"server,omitempty"`
+	// Sign says why the store seems to have gone back although no restore was begun, or is empty. Noticed is since when.
+	Sign    string    `json:"sign,omitempty"`
+	Noticed time.Time `json:"noticed,omitzero"`
+	// Proven means that no planned move gives that sign. Nothing leaves the store then, until an operator has answered.
+	Proven bool `json:"proven,omitempty"`
+	// Checking is until when consumers may still prove that a failover has lost writes, by the clock of a process.
+	Checking time.Time `json:"checking,omitzero"`
+
+	// Unreadable means that this role may not read the state, which is then zero.
+	Unreadable bool `json:"-"`
+}
+
+// Holds reports whether jobs, delayed messages and the clean-up must wait.
+func (s Restore) Holds() bool { return s.Open || s.IsSuspect() }
+
+// IsSuspect reports whether timeouts and retries must wait too, since they may have run in lost writes that no restore covers yet.
+func (s Restore) IsSuspect() bool { return s.Proven || time.Now().Before(s.Checking) }
+
+// Outlook says what follows from a Sign.
+func (s Restore) Outlook() string {
+	if s.Proven {
+		return "payments, jobs, delayed messages and timeouts wait for an operator"
+	}
+	return "payments may be made again"
+}
+
+// Doubts reports whether work that began at a time may have been done before the restore. A zero time is an unknown one.
+func (s Restore) Doubts(began time.Time) bool { return !began.IsZero() && began.Before(s.Until) }
+
+// Concerns reports whether the messages of work that began at a time must say so: it is in doubt, or its receivers can't tell that it is not.
+func (s Restore) Concerns(began time.Time) bool { return s.Open || s.Doubts(began) }
+
+// NeedsOldClaims reports whether nothing may be swept: during the replay, and for an hour after a long one, until what it has held has run.
+func (s Restore) NeedsOldClaims(now time.Time) bool {
+	return s.Holds() || s.Ended.Sub(s.Until) > 2*24*time.Hour && now.Sub(s.Ended) < time.Hour
+}
+
+// Replays reports whether the restore was begun with the promise of a replay. Otherwise the store was only distrusted.
+func (s Restore) Replays() bool { return s.Open || !s.Ended.IsZero() }
+
+// Ageless returns when work may have begun that does not show its age. Until the restore has ended, it may be a retry.
+func (s Restore) Ageless(arrived time.Time) time.Time {
+	if (s.Open || arrived.Before(s.Ended)) && !arrived.Before(s.Until) {
+		return s.Until.Add(-time.Second)
+	}
+	return arrived
+}
+
+// LoadRestore reads the state. It is zero if the store does not show its contracts, also for want of a table or a right.
+func LoadRestore(ctx context.Context, st *roles.Store) (Restore, error) {
+	if st.Contracts == nil {
+		return Restore{}, nil
+	}
+	found, _, err := restoreRecord.Read(ctx, st)
+	if IsUnprepared(err) {
+		return Restore{Unreadable: errors.Is(err, store.ErrNoRights)}, nil
+	}
+	return found, err
+}
+
+// FindRestore is Load in the rows of the contracts.
+func FindRestore(rows []store.Contract) (Restore, error) {
+	found, _, err := restoreRecord.Find(rows)
+	return found, err
+}
+
+// CanHoldRestore reports whether a restore of this store can be open. The others only know up to when they are distrusted.
+func CanHoldRestore(st *roles.Store) bool {
+	return st.Sagas != nil
+}
+
+// DeclareRestore distrusts all leased consumers and sagas up to a time, unless a later one is stored. If open is set, what becomes due is held
+// until [EndRestore]. A running process may have read its [RestoreWatch] already. The errors include [store.ErrNoTables] and [store.ErrNoRights].
+func DeclareRestore(ctx context.Context, st *roles.Store, until time.Time, open bool) error {
+	_, _, err := restoreRecord.Change(ctx, st, func(s *Restore) error {
+		s.declare(ctx, st, until, open)
+		return nil
+	})
+	return err
+}
+
+// BeginRestore is [DeclareRestore] for a restore with a replay, of a backup that has all from before a time. That may be zero.
+func BeginRestore(ctx context.Context, st *roles.Store, from, until time.Time) error {
+	_, _, err := restoreRecord.Change(ctx, st, func(s *Restore) error {
+		s.declare(ctx, st, until, true)
+		s.From = from
+		return nil
+	})
+	return err
+}
+
+// CheckFailover holds what becomes due for a time, in which consumers read their last messages again.
+func CheckFailover(ctx context.Context, st *roles.Store, length time.Duration) error {
+	defer OutdateWatches()
+	_, _, err := restoreRecord.Change(ctx, st, func(s *Restore) error { s.Checking = time.Now().Add(length).UTC(); return nil })
+	return err
+}
+
+// BeginRestoreOnce is [BeginRestore] for a service. It reports false if a restore covers that time already.
+func BeginRestoreOnce(ctx context.Context, st *roles.Store, from, until time.Time) (begun bool, err error) {
+	_, _, err = restoreRecord.Change(ctx, st, func(s *Restore) error {
+		if begun = until.After(s.Until); begun {
+			s.Open, s.From, s.Until = true, from, until
+		}
+		return nil
+	})
+	return begun && err == nil, err
+}
+
+func (s *Restore) declare(ctx context.Context, st *roles.Store, until time.Time, open bool) {
+	s.vouch(ctx, st)
+	s.Open = s.Open || open
+	if until.After(s.Until) {
+		s.Until, s.From = until, time.Time{}
+	}
+}
+
+// ErrNoRestore means that there is no restore to end.
+var ErrNoRestore = errors.New("no restore is under way")
+
+// EndRestore lets all that was held go on, and dismisses a sign of [NoticeRestore]. Without either, it returns [ErrNoRestore].
+func EndRestore(ctx context.Context, st *roles.Store, now time.Time) error {
+	_, _, err := restoreRecord.Change(ctx, st, func(s *Restore) error {
+		if !s.Open && s.Sign == "" {
+			return ErrNoRestore
+		}
+		s.vouch(ctx, st)
+		if s.Open {
+			s.Open, s.Ended = false, now
+		}
+		return nil
+	})
+	return err
+}
