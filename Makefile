@@ -8,7 +8,7 @@ FUZZTIME ?= 10s
 ARGS     ?=
 BROKER   ?= nats
 STORE    ?=
-# The commits that are released, oldest first.
+# The releases, oldest first, by their commits or tags. `make release` adds one.
 RELEASES := 1bfadef 1f313ed a31056e4 e0af4f26 d158059e cbfb85d0
 # BUILD runs go build with the arguments $(1), into .bin, and says that it goes on.
 BUILD = echo "make: building $(2)"; \
@@ -259,11 +259,18 @@ pin: ## Make the stores and their commands require the last commit of main, as u
 pin/check: ## Check that they compile with the commit that they require
 	@tools/pin.sh check
 
+.PHONY: release release/earlier
+release: ## Commit and tag a release of all modules, and push nothing (VERSION=v0.7.0)
+	@tools/release.sh '$(VERSION)'
+
+release/earlier: ## Tag the releases that were made without a number, and push nothing
+	@tools/release.sh earlier
+
 .PHONY: fmt
 fmt: ## Format the code
 	gofmt -w $$(git ls-files -co --exclude-standard '*.go')
 
 .PHONY: tidy
+# No `go work sync` follows: that would raise the library's requirements to the newest versions, which only the module test has.
 tidy: ## Tidy every module but those of the commands, which make pin tidies
 	@for module in . consumer/sqs store/mongodb store/redis store/dynamodb test/kit/brokers test cmd/test test/libraries/databases test/measure/peers test/libraries/containers examples tools; do (cd $$module && echo "tidy $$module" && GOWORK=off go mod tidy) || exit 1; done
-	go work sync

@@ -206,7 +206,10 @@ func (in *incoming) refuseInnerRetry(ctx context.Context, tx store.Tracking, han
 			"risk", "if a failed run has used the transaction, all is rolled back, and an attempt is counted",
 			"next", "put Retry outside the consumer; see consumer.Chain")
 	case err == nil && runs == 0:
-		c.noRetryInside.Store(true)
+		if !c.noRetryInside.Swap(true) && !wiring.SeesRetry() {
+			c.shared.LogFault(ctx, slog.LevelWarn, "this version of Watermill hides whether its Retry runs inside the consumer",
+				"risk", "there, a second run would commit with the writes of the failed first", "next", "upgrade oncebox, or use consumer.Chain")
+		}
 	}
 	return produced, err
 }

@@ -1,11 +1,13 @@
 #!/bin/sh
-# Usage: tools/pin.sh write|check|install
+# Usage: tools/pin.sh write|check|install|require VERSION|tidy
 #
-# Outside a clone, a store, its command or consumer/sqs is built with the commit of this repository that its go.mod requires: its pin.
+# Outside a clone, a store, its command or consumer/sqs is built with the commit or release of this repository that its go.mod requires: its pin.
 #
 #   write    pins them to the last commit that HEAD shares with main, whose hash stays
 #   check    fails if one of them does not compile with its pin
 #   install  installs the four commands of HEAD as a user does, and runs them
+#   require  is the first half of write, for any version
+#   tidy     is the second, which needs that version to exist
 #
 # Run it in the root of the repository. It takes commits from this clone, so none has to be published.
 set -eu
@@ -23,21 +25,39 @@ as_user() {
 	export GIT_ALLOW_PROTOCOL=file GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0="url.file://$clone.insteadOf" GIT_CONFIG_VALUE_0=https://$library
 }
 
-case ${1:-} in
-write)
-	commit=$(git merge-base HEAD main)
-	version=v0.0.0-$(TZ=UTC git show --no-patch --format=%cd --date=format-local:%Y%m%d%H%M%S "$commit")-$(printf %.12s "$commit")
-	as_user
-	go mod edit -require "$library@$version" consumer/sqs/go.mod
+require() {
+	go mod edit -require "$library@$1" consumer/sqs/go.mod
 	for store in $stores; do
-		go mod edit -require "$library@$version" "store/$store/go.mod"
-		go mod edit -require "$library@$version" -require "$library/store/$store@$version" "cmd/$store/go.mod"
+		go mod edit -require "$library@$1" "store/$store/go.mod"
+		go mod edit -require "$library@$1" -require "$library/store/$store@$1" "cmd/$store/go.mod"
+	done
+}
+
+tidy() {
+	for store in $stores; do
 		go -C "cmd/$store" mod tidy
 	done
+}
+
+case ${1:-} in
+require)
+	require "$2"
+	;;
+tidy)
+	as_user
+	tidy
+	;;
+write)
+	commit=$(git merge-base HEAD main)
+	as_user
+	# Go names the commit after the last tag before it, so that it counts as later than that release.
+	version=$(go -C "$work" list -m -f '{{.Version}}' "$library@$commit")
+	require "$version"
+	tidy
 	echo "pin: $version"
 	;;
 check)
-	commit=$(sed -n "s|.*$library v0.0.0-[0-9]*-||p" store/redis/go.mod) # test/repo checks that all have the same
+	commit=$(sed -n "s|^	$library \(v.*-\)\{0,1\}||p" store/redis/go.mod) # a tag, or the end of a pseudo-version; test/repo checks that all have the same
 	git archive "$commit" | tar -x -C "$work"
 	# Commands come first, since they get the pinned stores.
 	for module in $(printf 'cmd/%s ' $stores) $(printf 'store/%s ' $stores) consumer/sqs; do
@@ -59,7 +79,7 @@ install)
 	done
 	;;
 *)
-	echo "usage: tools/pin.sh write|check|install" >&2
+	echo "usage: tools/pin.sh write|check|install|require VERSION|tidy" >&2
 	exit 2
 	;;
 esac

@@ -12,6 +12,8 @@ func TestEdition_VersionNamesTheStore(t *testing.T) {
 	t.Parallel()
 	_, out, _ := execute(t, "", "--version")
 	require.Regexp(t, `^\S+ for Postgres\n$`, out)
+	_, same, _ := execute(t, "", "version")
+	require.Equal(t, out, same)
 }
 
 func TestEdition_AnotherStoresVariableLeadsToItsCommand(t *testing.T) {

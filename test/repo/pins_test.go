@@ -23,16 +23,18 @@ func TestPins_StoresAndCommandsRequireOneCommitOfTheHistory(t *testing.T) {
 	stores, err := filepath.Glob("store/*/go.mod")
 	require.NoError(t, err)
 	require.NotEmpty(t, stores)
-	pin := regexp.MustCompile(module + `( v0\.0\.0-(\d{14})-([0-9a-f]{12}))\n`).FindStringSubmatch(textOf(stores[0]))
+	pin := regexp.MustCompile(module + `( (v\d+\.\d+\.\d+)(?:-(?:0\.)?(\d{14})-([0-9a-f]{12}))?)\n`).FindStringSubmatch(textOf(stores[0]))
 	require.NotNil(t, pin, remedy, stores[0])
-	version, at, commit := pin[1], pin[2], pin[3]
+	version, at, commit := pin[1], pin[3], cmp.Or(pin[4], pin[2])
 
 	require.NoError(t, exec.CommandContext(t.Context(), "git", "merge-base", "--is-ancestor", commit, "HEAD").Run(), "%s is not in the history", commit)
-	show := exec.CommandContext(t.Context(), "git", "show", "--no-patch", "--format=%cd", "--date=format-local:%Y%m%d%H%M%S", commit)
-	show.Env = append(os.Environ(), "TZ=UTC")
-	committed, err := show.Output()
-	require.NoError(t, err)
-	require.Equal(t, at, strings.TrimSpace(string(committed)))
+	if at != "" { // it is no release
+		show := exec.CommandContext(t.Context(), "git", "show", "--no-patch", "--format=%cd", "--date=format-local:%Y%m%d%H%M%S", commit)
+		show.Env = append(os.Environ(), "TZ=UTC")
+		committed, err := show.Output()
+		require.NoError(t, err)
+		require.Equal(t, at, strings.TrimSpace(string(committed)))
+	}
 
 	require.Contains(t, textOf("consumer/sqs/go.mod"), module+version+"\n", remedy, "consumer/sqs")
 	for _, file := range stores {

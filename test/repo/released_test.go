@@ -15,8 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// released lists what programs may use since the last release, a line each. `RELEASE=1 go test -run
-// TestReleased ./test/repo` writes it anew, when there is a release.
+// released lists what programs may use since the last release, a line each. `make release` writes it anew.
 const released = "test/repo/testdata/released.txt"
 
 // What a program was written against stays: each type, function, argument and field, as it was.

@@ -31,6 +31,15 @@ func version() string {
 	return "(devel)"
 }
 
+func versionCommand() *cobra.Command {
+	command := &cobra.Command{Use: "version", Short: "Print the number of this release", Args: cli.NoArguments, RunE: func(command *cobra.Command, _ []string) error {
+		store := cli.StoreName(command.Root())
+		return cli.PageOf(command).Print(map[string]string{"version": version(), "store": store}, version()+" for "+store)
+	}}
+	cli.JSONFlag(command)
+	return command
+}
+
 // Own is what depends on the kind of store.
 type Own struct {
 	// Variable names the database, and Keeps is what the store has there, such as "tables".
@@ -49,7 +58,7 @@ func Root(own Own) *cobra.Command {
 	root := &cobra.Command{
 		Use: "oncebox", Short: "Message consumers that take effect once",
 		Long: "Set " + own.Variable + " to the database with oncebox's " + own.Keeps + ". `oncebox COMMAND --help` says more.\n" +
-			"`oncebox completion --help` sets your shell up, and `oncebox --version` names this release.\n" +
+			"`oncebox completion --help` sets your shell up, and `oncebox version` names this release.\n" +
 			"Exit status: 0 success, 1 failure, 2 usage error, 3 something is pending or needs attention.",
 		SilenceUsage: true, SilenceErrors: true, Version: version(), Annotations: map[string]string{cli.VariableNote: own.Variable},
 	}
@@ -68,7 +77,7 @@ func Root(own Own) *cobra.Command {
 		repair.OutboxCommand(), reconcile.Command(), repair.RecordsCommand(), repair.SagaCommand(), cli.Lists(repair.TrailCommand()))
 	group("Rare repairs",
 		repair.ClaimsCommand(), erase.Command(), relay.Command(), repair.ResendCommand(), repair.RestoreCommand(), repair.SweepCommand(), repair.VersionsCommand())
-	group("Set up and develop", append(own.Develop, keys.Command(), keys.KeysetCommand(), own.Migrate)...)
+	group("Set up and develop", append(own.Develop, keys.Command(), keys.KeysetCommand(), own.Migrate, versionCommand())...)
 	root.SetHelpCommandGroupID("Set up and develop")
 	root.SetCompletionCommandGroupID("Set up and develop")
 	root.SetHelpTemplate(rootHelp)

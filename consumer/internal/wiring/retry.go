@@ -3,11 +3,15 @@ package wiring
 import (
 	"context"
 	"runtime"
+	"sync"
 	"sync/atomic"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
 )
 
 // Retried is a context that counts how often Watermill's Retry middleware runs a handler with it. Retry calls Done before
-// each run (message/router/middleware/retry.go); a test fails if that changes.
+// each run (message/router/middleware/retry.go); see [SeesRetry].
 type Retried struct {
 	context.Context //nolint:containedctx // it is that context
 	// Runs stays 0 without such a middleware.
@@ -25,3 +29,11 @@ func (r *Retried) Done() <-chan struct{} {
 	}
 	return r.Context.Done()
 }
+
+// SeesRetry reports whether a [Retried] counts the runs of the Watermill that the program links. It tries that once.
+var SeesRetry = sync.OnceValue(func() bool {
+	counting, msg := &Retried{Context: context.Background()}, message.NewMessage("", nil)
+	msg.SetContext(counting)
+	_, _ = middleware.Retry{}.Middleware(func(*message.Message) ([]*message.Message, error) { return nil, nil })(msg) // it can't fail
+	return counting.Runs.Load() == 1
+})

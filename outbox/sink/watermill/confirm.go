@@ -12,38 +12,25 @@ import (
 // ErrUnconfirmed means that a publisher returns before the broker has confirmed, so that messages could be lost.
 var ErrUnconfirmed = errors.New("publisher does not wait until the broker has confirmed")
 
-// known lists, by package, the publishers that can be configured not to wait. look returns the required change, or "".
+// known lists the publishers that can be configured not to wait, by their module and the end of their package's path. waits reads
+// their private configuration, and is false if a later version keeps that elsewhere.
 var known = []struct {
-	path string
-	look func(publisher reflect.Value) string
+	module, pkg, remedy string
+	waits               func(publisher reflect.Value) bool
 }{
-	{"github.com/ThreeDotsLabs/watermill-amqp", func(p reflect.Value) string {
-		if confirms, found := field(p, "config", "Publish", "ConfirmDelivery"); found && !confirms.Bool() {
-			return "set Publish.ConfirmDelivery"
-		}
-		return ""
+	{"watermill-amqp", "/amqp", "set Publish.ConfirmDelivery", func(p reflect.Value) bool {
+		return has(p, true, "config", "Publish", "ConfirmDelivery")
 	}},
-	{"github.com/ThreeDotsLabs/watermill-kafka", func(p reflect.Value) string {
+	{"watermill-kafka", "/kafka", "set OverwriteSaramaConfig with Producer.RequiredAcks = WaitForAll, Producer.Idempotent = true and Net.MaxOpenRequests = 1", func(p reflect.Value) bool {
 		const waitForAll = -1
 		acks, found := field(p, "config", "OverwriteSaramaConfig", "Producer", "RequiredAcks")
-		if !found || acks.Int() != waitForAll {
-			return "set OverwriteSaramaConfig with Producer.RequiredAcks = WaitForAll, Producer.Idempotent = true and Net.MaxOpenRequests = 1"
-		}
-		return ""
+		return found && acks.CanInt() && acks.Int() == waitForAll
 	}},
-	{"github.com/ThreeDotsLabs/watermill-nats", func(p reflect.Value) string {
-		if disabled, found := field(p, "config", "JetStream", "Disabled"); found && disabled.Bool() {
-			return "enable JetStream"
-		}
-		return ""
+	{"watermill-nats/v2", "/pkg/nats", "enable JetStream", func(p reflect.Value) bool {
+		return has(p, false, "config", "JetStream", "Disabled")
 	}},
-	{"github.com/ThreeDotsLabs/watermill/pubsub/gochannel", func(p reflect.Value) string {
-		persistent, _ := field(p, "config", "Persistent")
-		blocks, found := field(p, "config", "BlockPublishUntilSubscriberAck")
-		if found && !persistent.Bool() && !blocks.Bool() {
-			return "set Persistent or BlockPublishUntilSubscriberAck"
-		}
-		return ""
+	{"watermill", "/pubsub/gochannel", "set Persistent or BlockPublishUntilSubscriberAck", func(p reflect.Value) bool {
+		return has(p, true, "config", "Persistent") || has(p, true, "config", "BlockPublishUntilSubscriberAck")
 	}},
 }
 
@@ -54,16 +41,19 @@ func checkConfirms(publisher message.Publisher) error {
 	if kind.Kind() == reflect.Pointer {
 		kind = kind.Elem()
 	}
+	path := kind.PkgPath()
 	for _, one := range known {
-		path := kind.PkgPath()
-		if path != one.path && !strings.HasPrefix(path, one.path+"/") {
-			continue
-		}
-		if remedy := one.look(value); remedy != "" {
-			return fmt.Errorf("%w: %s: %s", ErrUnconfirmed, kind, remedy)
+		if strings.HasPrefix(path, "github.com/ThreeDotsLabs/"+one.module+"/") && strings.HasSuffix(path, one.pkg) && !one.waits(value) {
+			return fmt.Errorf("%w: %s: %s; if you have, set AllowUnconfirmed", ErrUnconfirmed, kind, one.remedy)
 		}
 	}
 	return nil
+}
+
+// has reports whether a [field] exists, and is a bool with that value.
+func has(value reflect.Value, want bool, names ...string) bool {
+	flag, found := field(value, names...)
+	return found && flag.Kind() == reflect.Bool && flag.Bool() == want
 }
 
 // field follows names through structs and pointers.

@@ -3,6 +3,7 @@ package joined
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"runtime"
@@ -21,7 +22,17 @@ var errWaited = errors.New("a statement has waited for the transaction of anothe
 // Goroutine returns the number of the calling one. It does not stop the world. Go has no other way to tell; its stack begins with "goroutine 7 [running]".
 func Goroutine() string {
 	var stack [32]byte
-	number, _, _ := bytes.Cut(stack[:runtime.Stack(stack[:], false)], []byte(" ["))
+	return goroutineOf(stack[:runtime.Stack(stack[:], false)])
+}
+
+// goroutineOf takes each call for another goroutine if a later Go prints no number. Then a statement waits and fails, where it might
+// otherwise run in the savepoint of another goroutine.
+func goroutineOf(stack []byte) string {
+	rest, named := bytes.CutPrefix(stack, []byte("goroutine "))
+	number, _, whole := bytes.Cut(rest, []byte(" "))
+	if !named || !whole || len(number) == 0 || len(bytes.Trim(number, "0123456789")) > 0 {
+		return rand.Text()
+	}
 	return string(number)
 }
 

@@ -1,0 +1,14 @@
+package wiring_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/consumer/internal/wiring"
+)
+
+func TestRetried_SeesTheRetryOfThisWatermill(t *testing.T) {
+	t.Parallel()
+	require.True(t, wiring.SeesRetry())
+}
