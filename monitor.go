@@ -136,8 +136,8 @@ func (m *monitor) addMetrics(db database, config Config) error {
 // `go mod tidy` download 39 MB more for every service.
 func expose(from prometheus.Gatherer) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		families, _ := from.Gather() // a collector that fails must not hide the others
-		format := expfmt.NegotiateAccept(r.Header, expfmt.DefaultOpenMetricsAcceptedFormats()...)
+		families, _ := from.Gather()                             // a collector that fails must not hide the others
+		format := expfmt.NegotiateIncludingOpenMetrics(r.Header) //nolint:staticcheck // the oldest version that we support lacks its successor
 		w.Header().Set("Content-Type", string(format))
 		encoder := expfmt.NewEncoder(w, format)
 		for _, one := range families {

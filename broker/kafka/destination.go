@@ -18,7 +18,7 @@ func (c *connection) Destination(ctx context.Context) destination.Broker {
 	}
 }
 
-// HasReadSince compares a group's committed offsets with those of the first records after a time; see whole.Positioned. Producers
+// HasReadSince compares a group's committed offsets with those of the first records after a time; see horizon.Positioned. Producers
 // stamp their records, so a partition that has one from the future proves nothing.
 func (c *connection) HasReadSince(ctx context.Context, group, topic string, since time.Time) bool {
 	committed, err := c.admin.FetchOffsets(ctx, group)

@@ -61,7 +61,7 @@ func (c *connection) rewind(ctx context.Context, group, topic string, to horizon
 	return begins, nil
 }
 
-// Newest is the highest timestamp of any partition, which Kafka tells since 3.0 (KIP-734); see whole.Positioned.
+// Newest is the highest timestamp of any partition, which Kafka tells since 3.0 (KIP-734); see horizon.Positioned.
 func (c *connection) Newest(ctx context.Context, topic string) (time.Time, error) {
 	all, err := c.admin.ListMaxTimestampOffsets(ctx, topic)
 	if err = cmp.Or(err, all.Error()); err != nil {

@@ -16,7 +16,7 @@ func (c *connection) Destination(context.Context) destination.Broker {
 	return destination.Broker{Kind: destination.NATS, Hosts: destination.Hosts(addresses)} // clusters may be joined under several names
 }
 
-// HasReadSince asks when a durable has last acked; see whole.Positioned. A server forgets that when it restarts, and then the stream's
+// HasReadSince asks when a durable has last acked; see horizon.Positioned. A server forgets that when it restarts, and then the stream's
 // last message may tell. Reading another one would need a further right.
 func (c *connection) HasReadSince(ctx context.Context, group, topic string, since time.Time) bool {
 	stream, err := c.streamOf(ctx, topic)

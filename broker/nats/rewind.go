@@ -69,7 +69,7 @@ func remake(ctx context.Context, stream jetstream.Stream, config jetstream.Consu
 	return nil
 }
 
-// Newest is the time of the stream's last message; see whole.Positioned.
+// Newest is the time of the stream's last message; see horizon.Positioned.
 func (c *connection) Newest(ctx context.Context, topic string) (time.Time, error) {
 	stream, err := c.logOf(ctx, topic)
 	if stream == nil {

@@ -165,7 +165,7 @@ func (c *Client) Standing(_ context.Context, group, name string, last horizon.Ma
 	return found, err
 }
 
-// HasReadSince reports whether a group is known to have acked a message after a time; see whole.Positioned.
+// HasReadSince reports whether a group is known to have acked a message after a time; see horizon.Positioned.
 func (c *Client) HasReadSince(_ context.Context, group, name string, since time.Time) bool {
 	c.log.mu.Lock()
 	defer c.log.mu.Unlock()
@@ -173,7 +173,7 @@ func (c *Client) HasReadSince(_ context.Context, group, name string, since time.
 	return ok && c.connected() && g.lastAck.After(since)
 }
 
-// Newest returns the time of a topic's last message; see whole.Positioned.
+// Newest returns the time of a topic's last message; see horizon.Positioned.
 func (c *Client) Newest(_ context.Context, name string) (newest time.Time, err error) {
 	err = c.request(name, func(t *topic) error {
 		if newest = time.Unix(0, 0); len(t.messages) > 0 {

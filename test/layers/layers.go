@@ -56,7 +56,7 @@ var layers = []*layer{
 		name: "postgres", servers: "postgres nats", programs: []programs.Program{programs.PgBouncer, programs.Git},
 		packages: `store/postgres shards test/random/differential test/random/rig/... test/random/histories/...
 			test/random/world/... test/random/streams test/libraries/avro test/libraries/logins test/libraries/ratelimit
-			test/service/handlers test/libraries/databases/... test/libraries/appending test/faults/failover test/measure/growth`,
+			test/service/handlers test/libraries/databases/... test/libraries/appending test/faults/failover test/measure/growth test/compat/tern`,
 		subjects: "store/postgres/... migrations " + ofEveryStore,
 	},
 	{
@@ -114,6 +114,8 @@ var layers = []*layer{
 		guests:   map[string]string{"cmd/oncebox": "TestDocs_ TestOperations_ TestSizing_ TestKubernetes_ TestDesign_(IsPutInto|Examples)", "examples": "TestFirst_"},
 	},
 	{name: "examples", servers: allServers, programs: append([]programs.Program{programs.MongoDB}, forBrokers...), packages: "examples/..."},
+	{name: "oldest", servers: allBrokers + " sqs", programs: forBrokers, packages: "test/compat/oldest"},
+	{name: "release", programs: []programs.Program{programs.Git}, packages: "test/compat/release"},
 	repo,
 	tools,
 }
@@ -132,7 +134,10 @@ var borrowed = map[string]string{
 const ofTheService = ". broker/... internal/msgtype/... internal/contract/..."
 
 // ofTheLifecycle are the parts of pauses, start points and rebuilds.
-const ofTheLifecycle = "internal/lifecycle internal/standing internal/rebuild internal/contract/deployment internal/engine/feedback internal/engine/lineage.go"
+const ofTheLifecycle = "internal/servicestate internal/rebuild internal/contract/deployment internal/engine/feedback internal/engine/lineage.go"
+
+// ofRestores are the parts of a restore.
+const ofRestores = "internal/restore/... internal/servicestate"
 
 // ofStreams are the parts of Postgres as the broker.
 const ofStreams = "broker/sqlqueue consumer/sqlqueue internal/pgshared/streams"
@@ -140,25 +145,27 @@ const ofStreams = "broker/sqlqueue consumer/sqlqueue internal/pgshared/streams"
 // writtenFor are the tests that stand elsewhere than the packages or files that they are about. A change to those runs
 // them in full.
 var writtenFor = map[string]map[string]string{
-	ofTheService:            {"test/service": "Test", "test/service/guards": "Test", "test/random/histories": "Test", "test/random/histories/upgrades": "Test", "cmd/internal/design/files": "TestMake_"},
-	"internal/engine/...":   {"test/service/guards": "Test", "consumer": "Test", "consumer/httpguard": "Test"},
-	ofTheLifecycle:          {"test/service/lifecycle": "Test", "test/random/world": "Test"},
-	"consumer/deliver.go":   {"test/libraries/databases/existing": "Test", "test/service/guards": "Test"},
-	"consumer/loop":         {"test/libraries/databases/existing": "Test", "test/service/guards": "Test", "test/random/world": "TestWorld_"},
-	"consumer/consumertest": {"test/service": "TestBilling_ TestPayments_", "cmd/internal/design/files": "TestMake_"},
-	"consumer/httpguard":    {"test/http/endpoints": "Test"},
-	"dedup/provider":        {"test/faults/crash": "TestPay_[^O]", "test/random/world": "TestWorld_", "test/random/histories/upgrades": "Test"},
-	ofStreams:               {"test/random/streams": "Test", "test/measure/growth": "TestPoll_"},
-	"outbox":                {"test/random/order": "Test", "test/random/streams": "Test", "test/e2e": "TestOutbox_ TestRelay_ TestJetStream_ TestSinks_ TestKafkaSinks_ TestKafkaExactlyOnce_"},
-	"saga":                  {"test/faults/crash": "TestSaga_[^O]", "test/random/world": "TestWorld_", "test/random/histories/upgrades": "Test"},
-	"internal/sagas/...":    {"test/random/world": "Test", "test/service": "TestCommand_ TestCompensation_"},
-	"internal/restore/...":  {"test/random/world": "Test", "test/faults/surroundings": "TestSurroundings_ARestore", "test/service": "TestRestore_"},
-	"console":               {"test/operations/console": "Test", "cmd/oncebox": "TestConsole_"},
-	"metrics":               {"test/operations/monitoring": "Test"},
-	"internal/triage":       {"test/operations/monitoring": "Test", "test/operations/session": "Test", "cmd/oncebox": "Test"},
-	"internal/repair/...":   {"cmd/oncebox": "Test", "console": "Test", "test/operations/console": "Test", "test/random/world": "TestWorld_"},
-	"cmd/internal/...":      {"cmd/oncebox": "Test"},
-	"docs/...":              {"test/operations/monitoring": "TestRunbook_", "cmd/internal/design/chapters": "TestWrite_BriefLinks"},
+	ofTheService:                    {"test/service": "Test", "test/service/guards": "Test", "test/random/histories": "Test", "test/random/histories/upgrades": "Test", "cmd/internal/design/files": "TestMake_"},
+	"internal/engine/...":           {"test/service/guards": "Test", "consumer": "Test", "consumer/httpguard": "Test"},
+	ofTheLifecycle:                  {"test/service/lifecycle": "Test", "test/random/world": "Test"},
+	"consumer/deliver.go":           {"test/libraries/databases/existing": "Test", "test/service/guards": "Test"},
+	"consumer/loop":                 {"test/libraries/databases/existing": "Test", "test/service/guards": "Test", "test/random/world": "TestWorld_"},
+	"consumer/consumertest":         {"test/service": "TestBilling_ TestPayments_", "cmd/internal/design/files": "TestMake_"},
+	"consumer/httpguard":            {"test/http/endpoints": "Test"},
+	"dedup/provider":                {"test/faults/crash": "TestPay_[^O]", "test/random/world": "TestWorld_", "test/random/histories/upgrades": "Test"},
+	ofStreams:                       {"test/random/streams": "Test", "test/measure/growth": "TestPoll_"},
+	"outbox":                        {"test/random/order": "Test", "test/random/streams": "Test", "test/e2e": "TestOutbox_ TestRelay_ TestJetStream_ TestSinks_ TestKafkaSinks_ TestKafkaExactlyOnce_"},
+	"saga":                          {"test/faults/crash": "TestSaga_[^O]", "test/random/world": "TestWorld_", "test/random/histories/upgrades": "Test"},
+	"internal/sagas/...":            {"test/random/world": "Test", "test/service": "TestCommand_ TestCompensation_"},
+	ofRestores:                      {"test/random/world": "Test", "test/faults/surroundings": "TestSurroundings_ARestore", "test/service": "TestRestore_"},
+	"console":                       {"test/operations/console": "Test", "cmd/oncebox": "TestConsole_"},
+	"metrics":                       {"test/operations/monitoring": "Test"},
+	"internal/triage":               {"test/operations/monitoring": "Test", "test/operations/session": "Test", "cmd/oncebox": "Test"},
+	"internal/repair/...":           {"cmd/oncebox": "Test", "console": "Test", "test/operations/console": "Test", "test/random/world": "TestWorld_"},
+	"cmd/internal/...":              {"cmd/oncebox": "Test"},
+	"go.mod":                        {"test/compat/oldest": "Test"},
+	"tools/release.sh tools/pin.sh": {"test/compat/release": "Test"},
+	"docs/...":                      {"test/operations/monitoring": "TestRunbook_", "cmd/internal/design/chapters": "TestWrite_BriefLinks"},
 }
 
 // shortForms are the tests that a package runs when it only imports what has changed. Other packages run all their tests
@@ -200,7 +207,7 @@ var shortForms = map[string]string{
 
 	// These wait for a change of their own, of their subject, or of what they read. `make vet` compiles them.
 	"test/env": "", "test/kit/browser": "", "test/faults/cluster": "", "test/faults/surroundings": "", "test/operations/session": "",
-	"test/compat/layouts": "", "examples/dynamodb": "", "test/random/streams": "",
+	"test/compat/layouts": "", "test/compat/oldest": "", "test/compat/release": "", "examples/dynamodb": "", "test/random/streams": "",
 	"test/measure/bench": "", "test/measure/sinks": "", "test/measure/console": "", "test/measure/growth": "", "test/measure/sweep": "",
 	"test/measure/stores": "", "test/measure/peers/consume": "", "test/measure/peers/flow": "", "test/measure/peers/relay": "",
 	"test/measure/peers/saga": "",
@@ -223,7 +230,7 @@ const (
 var (
 	// alone kill by the clock, which is more work the longer it takes, or wait for MongoDB, which yields its core after each
 	// command. Beside other tests, they take two or three times as long in full.
-	alone = []string{"store/mongodb", "test/faults/crash", "test/faults/cluster", "test/random/order", "examples/orders"}
+	alone = []string{"store/mongodb", "test/faults/crash", "test/faults/cluster", "test/random/order", "examples/orders", "test/compat/oldest"}
 	// slowest start first, so that no core is idle at the end.
 	slowest = []string{
 		"test/e2e", "test/random/world", "store/postgres", "cmd/oncebox", "outbox", "consumer", "test/faults/crash", "test/service", "store/dynamodb", "store/redis",

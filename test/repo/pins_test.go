@@ -1,6 +1,7 @@
 package repo_test
 
 import (
+	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"

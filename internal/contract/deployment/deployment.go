@@ -80,7 +80,7 @@ type Consumer struct {
 	Skips time.Time
 	// OtherKeys is the time up to which a restored store may have its claims under other keys, or zero. SignAll sets it.
 	OtherKeys time.Time
-	// Newest is as in backup.Place. Begin sets it.
+	// Newest is as in servicestate.Place. Begin sets it.
 	Newest time.Time
 	// Gate and Lineage are for its subscriber and its engine. Gate is required.
 	Gate    *feedback.Gate

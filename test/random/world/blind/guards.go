@@ -98,7 +98,7 @@ var guards = []guard{
 		{engine + "lineage.go", "if slices.ContainsFunc(left, c.service.WasDropped)", "left = nil"},
 	}},
 	{"loss", "nobody is told of messages that the broker has deleted unread", []cut{
-		{"internal/standing/standing.go", "if gap.Count > 0 || gap.Remade {", "gap = horizon.Gap{}"},
+		{"internal/servicestate/standing.go", "if gap.Count > 0 || gap.Remade {", "gap = horizon.Gap{}"},
 	}},
 	{"rebuild-first", "a consumer publishes for a message that its rebuild has had first", []cut{
 		{engine + "lineage.go", `name := digest("oncebox lineage 1"`, "return false, nil"},
