@@ -77,8 +77,7 @@ func TestKafkaExactlyOnce_NumbersThatCantBeStoredBlameNoMessage(t *testing.T) {
 	for number := int64(2); err == nil; number++ { // until the broker has deleted it
 		err = to.publish(1, k.numbered(number, number)...)[0]
 	}
-	require.ErrorIs(t, err, outbox.ErrFenced) // to be taken over again, which waits
-	require.ErrorIs(t, to.Resume(t.Context(), outbox.Takeover{Origin: k.origin, Bucket: 3, Epoch: 1}), outbox.ErrOutage)
+	require.ErrorIs(t, err, outbox.ErrFenced) // to be taken over again, which makes the topic
 }
 
 // A plain producer that is cut off must not send later what another one has sent since.

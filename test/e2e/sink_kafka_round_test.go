@@ -3,10 +3,12 @@
 package e2e_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"slices"
 	"sync"
@@ -223,4 +225,77 @@ func TestKafkaSinks_AMessageThatIsTooLargeIsTheOnlyOneOfItsRoundToFail(t *testin
 		require.Equal(t, noErrors(store.Buckets-1), slices.Delete(results, 5, 6))
 		require.Len(t, k.committed(), (round+1)*(store.Buckets-1))
 	}
+}
+
+// A producer would ask for the topic for a second, while its bucket waits.
+func TestKafkaExactlyOnce_AMissingTopicFailsWithoutATransaction(t *testing.T) {
+	t.Parallel()
+	k, network := makeKafkaTopic(t, 1, nil), new(tapped)
+	to, messages, late := k.owner(1, network.into), k.numbered(1, 2), k.topic+"-late"
+	messages[0].Topic = late
+	network.requests[kmsg.Produce].Store(0)
+	results := to.publish(0, messages...)
+	require.ErrorIs(t, results[0], outbox.ErrTopicOutage)
+	require.ErrorIs(t, results[1], outbox.ErrNotTried, "it has the same key")
+	require.Zero(t, network.requests[kmsg.Produce].Load())
+
+	_, err := k.admin.CreateTopic(t.Context(), 1, 1, nil, late)
+	require.NoError(t, err)
+	t.Cleanup(func() { _, _ = k.admin.DeleteTopics(context.WithoutCancel(t.Context()), late) })
+	require.Eventually(t, func() bool { return to.publish(0, messages...)[0] == nil }, patience, 50*time.Millisecond)
+}
+
+func TestKafkaExactlyOnce_ATopicOfNumbersThatIsDeletedIsMadeAgain(t *testing.T) {
+	t.Parallel()
+	k := makeKafkaTopic(t, 1, nil)
+	to := k.owner(1, func(c *sink.Config) { c.PublishTimeout = sink.DefaultPublishTimeout })
+	require.Equal(t, noErrors(1), to.publish(0, k.numbered(1, 1)...))
+	_, err := k.admin.DeleteTopic(t.Context(), k.config().Numbers)
+	require.NoError(t, err)
+	require.Eventually(t, func() bool {
+		listed, err := k.admin.ListTopics(t.Context(), k.config().Numbers)
+		return err == nil && !listed.Has(k.config().Numbers)
+	}, patience, 50*time.Millisecond)
+	require.Eventually(t, func() bool { // as the relay does
+		err := to.publish(1, k.numbered(2, 2)...)[0]
+		if errors.Is(err, outbox.ErrFenced) {
+			_ = to.Resume(t.Context(), outbox.Takeover{Origin: k.origin, Bucket: 3, Epoch: 1}) // if it fails, so does the next page
+		}
+		return err == nil
+	}, patience, 50*time.Millisecond)
+	require.Equal(t, numbersOf(1, 2), k.committed())
+}
+
+func TestKafkaExactlyOnce_ATakeOverThatWaitsForAnotherOutboxSaysSo(t *testing.T) {
+	t.Parallel()
+	k, network := makeKafkaTopic(t, 1, nil), new(tapped)
+	neighbour := &kafkaTopic{t: t, brokers: k.brokers, admin: k.admin, topic: k.topic, origin: "another outbox"}
+	theirs, frozen, told := neighbour.owner(1, network.into), make(chan struct{}), make(chan struct{})
+	network.hold.Store(new(func() {
+		close(frozen)
+		select {
+		case <-told:
+		case <-time.After(patience):
+		}
+	}))
+	ended := make(chan []error)
+	go func() { ended <- theirs.publish(0, k.numbered(1, 1)...) }()
+	<-frozen
+	k.owner(1, func(c *sink.Config) {
+		c.Logger = slog.New(slog.NewTextHandler(onLine(func(line []byte) {
+			if bytes.Contains(line, []byte("open transaction of another outbox")) {
+				close(told)
+			}
+		}), nil))
+	})
+	await.Receive(t, patience, told, "nothing was logged")
+	require.Equal(t, noErrors(1), <-ended, "its transaction is not aborted")
+}
+
+// onLine is a log that is not kept.
+type onLine func(line []byte)
+
+func (o onLine) Write(line []byte) (int, error) {
+	o(line)
+	return len(line), nil
 }

@@ -120,6 +120,11 @@ func (b *bucket) send(ctx context.Context, by *transactor, messages []store.Outg
 	if len(messages) == 0 {
 		return nil
 	}
+	if by == b.apart {
+		if refused := b.sink.refuseMissing(ctx, messages); slices.ContainsFunc(refused, atFault) {
+			return b.sendRest(ctx, by, messages, refused, make(map[string]bool), round)
+		}
+	}
 	known := b.numbers.with(messages, true, round)
 	refused, err := b.commit(ctx, by, messages, known)
 	switch {
@@ -160,15 +165,22 @@ func (b *bucket) sendBehind(ctx context.Context, by *transactor, before []store.
 			held[one.Key] = true
 		}
 	}
-	results := make([]error, len(messages))
+	return b.sendRest(ctx, by, messages, make([]error, len(messages)), held, round)
+}
+
+// sendRest fills in the results that are nil. It leaves out the keys that are held, and what follows a failure of its key.
+func (b *bucket) sendRest(ctx context.Context, by *transactor, messages []store.Outgoing, results []error, held map[string]bool, round int64) []error {
 	var free []store.Outgoing
 	var places []int
 	for i, one := range messages {
-		if held[one.Key] {
+		switch {
+		case held[one.Key]:
 			results[i] = outbox.ErrNotTried
-			continue
+		case results[i] != nil:
+			held[one.Key] = one.Key != ""
+		default:
+			free, places = append(free, one), append(places, i)
 		}
-		free, places = append(free, one), append(places, i)
 	}
 	for i, err := range b.send(ctx, by, free, round) {
 		results[places[i]] = err

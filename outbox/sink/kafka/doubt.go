@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncebox/oncebox/store"
 )
@@ -120,4 +123,34 @@ func (all *topicTerms) doubted(ctx context.Context, messages []store.Outgoing, t
 		return nil
 	}
 	return doubts
+}
+
+// refuseMissing returns an error for each message whose topic is known not to exist. A producer would ask for each such topic for a second
+// or more, while the other messages of its bucket wait.
+func (t *Transactional) refuseMissing(ctx context.Context, messages []store.Outgoing) []error {
+	if creates, _ := t.shared.OptValue(kgo.AllowAutoTopicCreation).(bool); creates {
+		return nil
+	}
+	request, places := kmsg.NewPtrMetadataRequest(), make(map[string][]int) // kadm's answer may be from before the topic was made
+	for i, one := range messages {
+		name := t.config.Topic(one.Topic)
+		if places[name] = append(places[name], i); len(places[name]) == 1 && name != "" && len(name) <= longestTopic {
+			request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+		}
+	}
+	if request.Topics == nil { // that would ask for all
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	results := make([]error, len(messages))
+	answer, err := request.RequestWith(ctx, t.shared)
+	for i := 0; err == nil && i < len(answer.Topics); i++ {
+		if topic := answer.Topics[i]; topic.ErrorCode == kerr.UnknownTopicOrPartition.Code && topic.Topic != nil {
+			for _, at := range places[*topic.Topic] {
+				results[at] = classify(kerr.UnknownTopicOrPartition, *topic.Topic)
+			}
+		}
+	}
+	return results
 }

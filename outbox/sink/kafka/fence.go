@@ -53,6 +53,13 @@ func (b *bucket) takeOver(ctx context.Context, number int, formerID string) erro
 	brief, cancel := context.WithTimeout(ctx, b.sink.config.PublishTimeout)
 	defer cancel()
 	topic, err := b.sink.numbersTopic(brief)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) { // a restart would make it too
+		b.sink.config.logger().WarnContext(ctx, "outbox: the topic of numbers is gone, and is made again: messages that were being published may be sent twice",
+			"topic", b.sink.config.Numbers)
+		if err = prepareNumbers(brief, b.sink.config, b.sink.shared); err == nil {
+			topic, err = b.sink.numbersTopic(brief)
+		}
+	}
 	if err != nil {
 		return b.noNumbers(err)
 	}
@@ -167,6 +174,8 @@ const (
 	readTimeout = time.Minute
 	// abortAfter lets a transaction that has committed be marked so. Its producer may be working for other buckets by now.
 	abortAfter = 250 * time.Millisecond
+	// tellAfter is longer than the transactions of a healthy relay.
+	tellAfter = 2 * time.Second
 )
 
 // readCommitted reads what has committed. It aborts an open transaction of the bucket that is in its way.
@@ -174,10 +183,13 @@ func (b *bucket) readCommitted(ctx context.Context, of *span) error {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	of.committed = true
-	oldest, since := int64(-1), time.Now()
+	oldest, since, began := int64(-1), time.Now(), time.Now()
 	abort := func(record *kgo.Record) {
 		if id := headerOf(record, headerTransaction); b.isAbout(record) && id != "" {
 			_ = b.sink.raiseEpoch(ctx, id, 0) // otherwise it times out
+		} else if !b.isAbout(record) && time.Since(began) > tellAfter && b.sink.toldOfNeighbour.CompareAndSwap(false, true) {
+			b.sink.config.logger().WarnContext(ctx, "outbox: publishing waits until an open transaction of another outbox has timed out",
+				"topic", b.sink.config.Numbers, "next", "to keep outboxes apart, give each its own topic in the sink's Numbers")
 		}
 	}
 	err := b.sink.read(ctx, []*span{of}, func() {

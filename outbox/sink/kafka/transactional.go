@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -21,6 +22,8 @@ type Transactional struct {
 	terms    *topicTerms
 	together *transactor
 	suspects suspects
+	// toldOfNeighbour means that the log has named a wait for another outbox.
+	toldOfNeighbour atomic.Bool
 
 	mu      sync.Mutex // guards the rest
 	buckets map[place]*bucket
