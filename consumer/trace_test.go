@@ -63,7 +63,7 @@ func ways(t *testing.T, kept *tracetest.SpanRecorder) []string {
 func attributesOf(one trace.ReadOnlySpan) map[string]string {
 	found := make(map[string]string)
 	for _, attribute := range one.Attributes() {
-		found[string(attribute.Key)] = attribute.Value.String()
+		found[string(attribute.Key)] = attribute.Value.Emit() //nolint:staticcheck // the oldest version that we support has no String
 	}
 	return found
 }

@@ -44,7 +44,7 @@ func TestOldest_ClientsOfBrokersWork(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(top, "go.work"))
 	require.NoError(t, err)
 	workspace := filepath.Join(t.TempDir(), "go.work")
-	require.NoError(t, os.WriteFile(workspace, []byte(strings.ReplaceAll(string(text), "\t.", "\t"+top+"/.")), 0o600))
+	require.NoError(t, os.WriteFile(workspace, []byte(strings.NewReplacer("\t./", "\t"+top+"/", "\t.\n", "\t"+top+"\n").Replace(string(text))), 0o600))
 	for _, one := range library.Require {
 		if strings.Contains(one.Path, "nats.go") || strings.Contains(one.Path, "amqp091") || strings.Contains(one.Path, "franz-go") {
 			goIn(t, workspace, "work", "edit", "-replace", one.Path+"="+one.Path+"@"+one.Version)
