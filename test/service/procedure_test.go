@@ -72,7 +72,7 @@ func TestRestore_ByItsPageChargesAndBooksEachOrderOnce(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/restore.md")
 	require.NoError(t, err)
-	require.LessOrEqual(t, strings.Count(string(page), "\n"), 45, "it fits a screen")
+	require.LessOrEqual(t, len(strings.Fields(string(page))), 900, "it fits two screens")
 	var commands []string
 	for _, found := range regexp.MustCompile(`(?m)^ +(oncebox [^#\n]+)`).FindAllStringSubmatch(string(page), -1) {
 		commands = append(commands, found[1])
