@@ -64,7 +64,7 @@ func (r *Runner) answer(ctx context.Context, msg *message.Message) error {
 	in := lateAnswer{Message: msg, to: to, said: out, isRestored: restored.Doubts(to.BeganAt())}
 	err = r.apply(ctx, to.Instance, func(ctx context.Context, d *definition, current store.Saga) (_ outcome, err error) {
 		to, out := to, out
-		if replayed = replayed && d.isOfLostRun(current, to); replayed && to.Began != began(current) {
+		if replayed = replayed && d.isOfLostRun(current, to, restored.Until); replayed && to.Began != began(current) {
 			out.note, to.Began = noteBegan+to.Began, began(current)
 		}
 		if !current.Sent || addressOf(current) != to {

@@ -199,11 +199,14 @@ func (e *effort) holdTurn(ctx context.Context, out outcome) outcome {
 var errUndoneMeanwhile = fmt.Errorf("the run that a restore has lost has undone this step, and the instance has gone on: %w", errContradicts)
 
 // isOfLostRun reports whether an answer is for the instance as it was before the restore. One that was started again has another time.
-// An earlier instance with its key was kept for the retention, so it is older.
-func (d *definition) isOfLostRun(current store.Saga, to address.Address) bool {
-	own := began(current)
+// An earlier instance with its key was kept for the retention, so it is older. The lost run began by lostUntil, however late it is repeated.
+func (d *definition) isOfLostRun(current store.Saga, to address.Address, lostUntil time.Time) bool {
+	own, latest := began(current), current.CreatedAt
+	if originOf(current).Before(lostUntil) && lostUntil.Before(latest) {
+		latest = lostUntil
+	}
 	return to.Began == own || headers.Timeless(to.Began) == headers.Timeless(own) &&
-		to.BeganAt().Before(current.CreatedAt) && current.CreatedAt.Sub(to.BeganAt()) < d.retention
+		to.BeganAt().Before(current.CreatedAt) && latest.Sub(to.BeganAt()) < d.retention
 }
 
 // meetLostRun returns what an answer of the lost run does to an instance that does not await it, if that is special. Such answers come

@@ -38,13 +38,18 @@ func (d *definition) headersOf(ctx context.Context) map[string]string {
 
 // resume returns the context for the steps of an instance.
 func resume(ctx context.Context, found store.Saga) context.Context {
-	origin, kept := found.CreatedAt.Add(-startLag), maps.Clone(found.Headers)
-	if at, err := time.Parse(time.RFC3339Nano, kept[headerOrigin]); err == nil {
-		origin = at
-	}
+	kept := maps.Clone(found.Headers)
 	delete(kept, headerOrigin)
 	delete(kept, headers.SagaLasting)
-	return restore.WithOrigin(carry.Resume(store.ForSaga(ctx, found.ID), kept), origin)
+	return restore.WithOrigin(carry.Resume(store.ForSaga(ctx, found.ID), kept), originOf(found))
+}
+
+// originOf returns the time of an instance's cause.
+func originOf(found store.Saga) time.Time {
+	if at, err := time.Parse(time.RFC3339Nano, found.Headers[headerOrigin]); err == nil {
+		return at
+	}
+	return found.CreatedAt.Add(-startLag)
 }
 
 // past is what a runner knows of the history of one saga.
