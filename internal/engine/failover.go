@@ -58,27 +58,37 @@ func (c *Transactional) declareLoss(ctx context.Context, d *delivery) (_ Outcome
 	return Outcome{}, false
 }
 
-// findKept reports whether a message was acked without a claim: it was deferred, or became a dead letter since its key could not be read.
-// Then it proves no loss. If that can't be known, it counts as one.
+// findKept reports whether a message was acked without its claim: it was deferred, or became a dead letter since it had no handler or its
+// key could not be read. Then it proves no loss. If that can't be known, as after an erasure, it counts as one.
 func (c *Core) findKept(ctx context.Context, d *delivery) bool {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
-	if c.roles.DeferralReader != nil {
-		deferred, _ := c.roles.DeferralReader.FindDeferred(ctx, d.claim.ID)
-		d.wasKept = len(deferred) > 0
+	standIn, has := c.standIn(d)
+	d.wasKept = c.isDeferred(ctx, d.claim.ID) || c.hasHadLetter(ctx, d, dedup.ClaimID{}) || has && (c.isDeferred(ctx, standIn) || c.hasHadLetter(ctx, d, standIn))
+	return d.wasKept
+}
+
+func (c *Core) isDeferred(ctx context.Context, claim dedup.ClaimID) bool {
+	if c.roles.DeferralReader == nil {
+		return false
 	}
-	if d.wasKept || c.roles.Repairs == nil || c.roles.Auditing == nil {
-		return d.wasKept
+	deferred, _ := c.roles.DeferralReader.FindDeferred(ctx, claim)
+	return len(deferred) > 0
+}
+
+// hasHadLetter reports whether a message is a dead letter under that claim, or an operator has dealt with one.
+func (c *Core) hasHadLetter(ctx context.Context, d *delivery, claim dedup.ClaimID) bool {
+	if c.roles.Repairs == nil || c.roles.Auditing == nil {
+		return false
 	}
 	letter := c.letterOf(d.message)
-	letter.Metadata = c.withFirstStamp(d, letter.Metadata)
+	letter.ClaimID, letter.Metadata = claim, c.withFirstStamp(d, letter.Metadata)
 	id := letter.ID()
-	_, err := c.roles.Repairs.FindLetter(ctx, id)
-	if d.wasKept = err == nil; errors.Is(err, store.ErrNoLetter) {
-		trail, _ := c.roles.Auditing.Trail(ctx, store.TrailQuery{About: store.AboutLetter}, 1000)
-		d.wasKept = slices.ContainsFunc(trail, func(one store.TrailEntry) bool { return one.Letter == id })
+	if _, err := c.roles.Repairs.FindLetter(ctx, id); !errors.Is(err, store.ErrNoLetter) {
+		return err == nil
 	}
-	return d.wasKept
+	trail, _ := c.roles.Auditing.Trail(ctx, store.TrailQuery{About: store.AboutLetter}, 1000)
+	return slices.ContainsFunc(trail, func(one store.TrailEntry) bool { return one.Letter == id })
 }
 
 // declare returns once this consumer knows of the restore.

@@ -19,13 +19,19 @@ type UnhandledError struct {
 
 func (e *UnhandledError) Error() string { return e.Reason }
 
-// isStandIn reports whether one of the claims only stands in for that of a delivery's message.
-func (c *Core) isStandIn(d *delivery, claims ...dedup.ClaimID) bool {
+// standIn returns the claim that a delivery's message has while its type has no handler.
+func (c *Core) standIn(d *delivery) (_ dedup.ClaimID, has bool) {
 	if d.id.Typed == nil {
-		return false
+		return dedup.ClaimID{}, false
 	}
 	standIn, err := dedup.NewClaimID(c.config.Name, d.id.Typed.StandIn())
-	return err == nil && slices.Contains(claims, standIn)
+	return standIn, err == nil
+}
+
+// isStandIn reports whether one of the claims only stands in for that of a delivery's message.
+func (c *Core) isStandIn(d *delivery, claims ...dedup.ClaimID) bool {
+	standIn, has := c.standIn(d)
+	return has && slices.Contains(claims, standIn)
 }
 
 // decline returns the error for an unwanted message. One that a deployment with its handler has deferred is kept, since this is

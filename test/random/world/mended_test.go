@@ -108,4 +108,6 @@ var mendedStories = []string{
 	"open mall depot-apart; checkout c1 transfer flaky; upset bank; retry r1; send o1 credit; fix all; restore shop undeclared; attend all unsure",
 	"open mall paying; rebuild billing; send o1; pause answering; send o4; send o5 unreadable; promote payments",
 	"open mall; fix all; fix all; cancel c1; send o2; promote depot; fix all; upset bank; send o3; fill invoices; retry b1; away broker; attend all; resend o2; away depot; wait 20m",
+	"open mall paying; deploy shop hold; promote shop; send o3 credit; fix all",
+	"checkout c1 flaky; backup shop; pause answering; restore payments; resume all; sleep 960h",
 }
