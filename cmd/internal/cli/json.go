@@ -19,7 +19,8 @@ import (
 // as in \xff. If it is the value of a member, another member with the suffix _base64 has it exactly.
 func JSON(value any) ([]byte, error) {
 	written, err := encode(value)
-	if err == nil && bytes.Contains(written, []byte(`\ufffd`)) { // package json's replacement for invalid UTF-8
+	// Package json replaces invalid UTF-8 with U+FFFD, which it escapes before Go 1.27.
+	if err == nil && (bytes.Contains(written, []byte(`\ufffd`)) || bytes.ContainsRune(written, utf8.RuneError)) {
 		written, err = encodeBytes(value)
 	}
 	if err != nil {
