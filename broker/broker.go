@@ -18,7 +18,8 @@
 //
 // A [Connection] is enough for all guarantees about claims, dead letters, deferral and the outbox. The connections of this module
 // have further abilities, whose interfaces are internal. A service looks for them once, when it connects. A broker from outside
-// this module has none of them, and neither has package pubsub, nor a type of yours that wraps one of our connections.
+// this module has none of them, and neither has package pubsub, nor a type of yours that wraps one of our connections. So "all" below
+// leaves out pubsub.
 //
 //	ability              who has it                  without it
 //	tell the position    all but loop                consumers, stuck and the console show no unread messages; messages that

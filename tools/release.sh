@@ -49,6 +49,7 @@ echo "$version" | grep -Eqx 'v[01]\.(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)' || refuse 
 last=$(sed -n 's/^## \(v[0-9.]*\),.*/\1/p' CHANGELOG.md | head -n 1)
 [ "$(printf '%s\n' "$version" "$last" | sort -t . -k 1,1 -k 2,2n -k 3,3n | head -n 1)" != "$version" ] || refuse "$version is not after the last release, $last"
 [ -z "$(git tag --list "$version" "*/$version")" ] || refuse "a tag of $version exists"
+[ "$(git branch --show-current)" = main ] || refuse "a release is made on the branch main"
 [ -z "$(git status --porcelain)" ] || refuse "commit or remove your changes first"
 sed -n '/^## Unreleased$/,/^## v/p' CHANGELOG.md | grep -q '^\* ' || refuse "the changelog has nothing under Unreleased"
 git diff --quiet "$(tail -n 1 .ci/passed)" HEAD -- . ':!.ci/passed' ':!*.md' 2>/dev/null ||

@@ -39,7 +39,7 @@ func scratchClone(t *testing.T) shell {
 	clone := shell{t.TempDir(), []string{"GIT_AUTHOR_NAME=test", "GIT_AUTHOR_EMAIL=test@example.com", "GIT_COMMITTER_NAME=test", "GIT_COMMITTER_EMAIL=test@example.com", "MAKEFLAGS="}}
 	shell{"../../..", []string{"TO=" + clone.dir}}.run(t, `git -c advice.detachedHead=false clone --quiet --shared --no-tags --no-checkout . "$TO"
 		git ls-files -z -co --exclude-standard | tar -c --null --ignore-failed-read -T - | tar -x -C "$TO"`)
-	clone.run(t, `git add --all; git commit --quiet --allow-empty --message scratch`)
+	clone.run(t, `git add --all; git commit --quiet --allow-empty --message scratch; git checkout --quiet -B main`)
 	return clone
 }
 
@@ -119,6 +119,9 @@ func TestRelease_RefusesAMistakeAndChangesNothing(t *testing.T) {
 	said, err := clone.try(t, "echo >>README.md; make release VERSION=v1.99.0")
 	require.Error(t, err)
 	require.Contains(t, said, "commit or remove your changes")
+	said, err = clone.try(t, "git checkout --quiet -b feature; make release VERSION=v1.99.0")
+	require.Error(t, err)
+	require.Contains(t, said, "on the branch main")
 }
 
 func TestRelease_OfEarlierCommitsGetsItsTags(t *testing.T) {
