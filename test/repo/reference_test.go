@@ -2,6 +2,7 @@ package repo_test
 
 import (
 	"maps"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -57,19 +58,32 @@ func TestGlossary_ExplainsEachTermOnceAndNoneThatIsUnused(t *testing.T) {
 	}
 }
 
-func TestGlossary_HasEachTermThatTwoPagesUse(t *testing.T) {
+// introducers returns the pages of the manual that introduce each term.
+func introducers(texts map[string]string) map[string][]string {
+	pages := make(map[string][]string)
+	for page, text := range texts {
+		if strings.HasPrefix(page, "docs/") && page != glossaryPage {
+			for _, term := range emphasized(text) {
+				pages[term] = append(pages[term], page)
+			}
+		}
+	}
+	return pages
+}
+
+func TestGlossary_LacksOnlyTermsToWhoseExplanationEachPageLinks(t *testing.T) {
 	t.Parallel()
 	texts := textsOf(t, ".md")
 	// An entry may explain a second form in italics.
 	known := strings.ToLower("," + strings.Join(slices.Concat(termsIn(texts[glossaryPage]), emphasized(texts[glossaryPage])), ",") + ",")
-	for page, text := range texts {
-		if !strings.HasPrefix(page, "docs/") {
+	for term, homes := range introducers(texts) {
+		if strings.Contains(known, ","+term+",") || strings.Contains(known, ","+strings.TrimSuffix(term, "s")+",") {
 			continue
 		}
-		for _, term := range emphasized(text) {
-			explained := strings.Contains(known, ","+term+",") || strings.Contains(known, ","+strings.TrimSuffix(term, "s")+",")
-			if pages := usersOf(texts, term); !explained && len(pages) > 1 {
-				t.Errorf("%s introduces %q, which %d pages use, and the glossary lacks", page, term, len(pages))
+		for _, page := range usersOf(texts, term) {
+			leadsThere := func(home string) bool { return home == page || strings.Contains(texts[page], path.Base(home)) }
+			if !slices.ContainsFunc(homes, leadsThere) {
+				t.Errorf("%s has the term %q, which the glossary lacks, and no link to %q", page, term, homes)
 			}
 		}
 	}

@@ -74,14 +74,14 @@ func TestStart_HasAtMost5000WordsWithItsCode(t *testing.T) {
 	require.LessOrEqual(t, words, 5000)
 }
 
-// everyday are terms of the glossary that Start has only in their everyday sense: a Kafka record, the API reference, to store, a cause, version tags, Redis streams.
-var everyday = []string{"record", "reference", "store", "cause", "version", "stream"}
+// everyday are terms that Start has only in their everyday sense: a Kafka record, the API reference, to store.
+var everyday = []string{"record", "reference", "store"}
 
 func TestStart_ExplainsTwelveTermsAndUsesNoOthers(t *testing.T) {
 	t.Parallel()
 	texts := textsOf(t, ".md")
 	glossary := texts[glossaryPage]
-	own, known := termsIn(section(t, glossary, "Terms of Start")), termsIn(section(t, glossary, "Words of the field"))
+	own, all := termsIn(section(t, glossary, "Terms of Start")), slices.AppendSeq(termsIn(glossary), maps.Keys(introducers(texts)))
 	require.Len(t, own, 12)
 	explained := make(map[string]bool)
 	for _, page := range startOf(t, texts) {
@@ -89,8 +89,8 @@ func TestStart_ExplainsTwelveTermsAndUsesNoOthers(t *testing.T) {
 			explained[term] = true
 		}
 		text := prose(texts[page])
-		for _, term := range termsIn(glossary) {
-			if !slices.Contains(slices.Concat(own, known, everyday), term) && uses(text, term) {
+		for _, term := range all {
+			if !slices.Contains(slices.Concat(own, everyday), strings.TrimSuffix(term, "s")) && uses(text, term) {
 				t.Errorf("%s has the term %q, which Start does not explain", page, term)
 			}
 		}
