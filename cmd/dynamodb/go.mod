@@ -6,8 +6,8 @@ require (
 	github.com/aws/aws-sdk-go-v2/config v1.34.2
 	github.com/aws/aws-sdk-go-v2/service/dynamodb v1.76.3
 	github.com/aws/smithy-go v1.32.0
-	github.com/oncebox/oncebox v0.0.0-20270105042750-66b1cda076fc
-	github.com/oncebox/oncebox/store/dynamodb v0.0.0-20270105042750-66b1cda076fc
+	github.com/oncebox/oncebox v0.0.0-20270105080823-d3694514f118
+	github.com/oncebox/oncebox/store/dynamodb v0.0.0-20270105080823-d3694514f118
 	github.com/spf13/cobra v1.10.2
 )
 
