@@ -7,9 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"image/png"
+	"log/slog"
 	"math"
 	"math/rand/v2"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,14 +20,22 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/broker/sqlqueue"
 	"github.com/oncebox/oncebox/consumer"
+	sqlsub "github.com/oncebox/oncebox/consumer/sqlqueue"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
+	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/saga"
+	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/operations/monitoring"
 )
 
@@ -41,7 +51,7 @@ const (
 // TestPicture takes 12 minutes to make docs/monitoring/dashboard.png, of a shop in real time.
 func TestPicture(t *testing.T) {
 	shop := newService(t, steadily, nil)
-	w := watch(t, steadily, map[string]*service{"shop": shop}, func(_ *testing.T, rules string) string { return rules })
+	w := watch(t, steadily, map[string]*service{"shop": shop, "ledger": keepAccounts(t)}, func(_ *testing.T, rules string) string { return rules })
 	t.Log("Prometheus listens on", w.url)
 	began := time.Now()
 	stopRelay := shop.relay(accept)
@@ -66,6 +76,15 @@ func photograph(t *testing.T, w *watcher, last time.Duration, path string) {
 	board, err := monitoring.Read(folder + "dashboard.json")
 	require.NoError(t, err)
 	page := monitoring.Page{Board: board, Source: w.api, Last: last, Window: "30s"}
+	for _, one := range board.Panels {
+		if one.Panel != nil {
+			var series int
+			for _, query := range monitoring.Queries(*one.Panel, page.Window) {
+				series += len(w.ask(query.Expr))
+			}
+			require.NotZero(t, series, "the panel %q is empty", *one.Panel.Title)
+		}
+	}
 	dir := t.TempDir()
 	drawn, err := os.Create(filepath.Join(dir, "page.html"))
 	require.NoError(t, err)
@@ -107,6 +126,52 @@ func (s *service) takeOrders(began time.Time) {
 			return outbox.Append(ctx, s.store, outbox.Message{Topic: "billed", Key: news()[:2], Payload: []byte("{}")})
 		})
 	})
+}
+
+// Booked is an entry of an account.
+type Booked struct {
+	ID      string `json:"id" once:"key"`
+	Account int    `json:"account" once:"order"`
+	Closed  bool   `json:"closed" once:"same"`
+}
+
+// keepAccounts starts a service whose entries stay in order. Some fail and are deferred, and one for a closed account holds its key.
+func keepAccounts(t *testing.T) *service {
+	s, registry := &service{t: t, db: pgtest.Migrated(t)}, prometheus.NewRegistry()
+	ledger := oncebox.New(oncebox.Pool(s.db.Pool, postgres.Config{Schema: s.db.Schema}), oncebox.Config{
+		Broker:   sqlqueue.Broker{Create: true, Subscriber: sqlsub.Config{Schema: s.db.Schema}},
+		Registry: registry, LookEvery: steadily, NoSignals: true, Logger: slog.New(slog.DiscardHandler),
+	})
+	oncebox.Handle(ledger, "accounts", "entries", func(ctx context.Context, _ pgx.Tx, entry Booked) error {
+		switch {
+		case entry.Closed:
+			return dedup.Permanent(errors.New("the account is closed"))
+		case rand.Float64() < 0.1:
+			return errors.New("the account is locked")
+		}
+		return lasting(time.Duration(20+rand.IntN(200)) * time.Millisecond)(ctx)
+	})
+	ledger.Configure(func(c *oncebox.Settings) { c.Concurrency, c.Defer.OnDead = 4, consumer.HoldKey }, "accounts")
+	server := httptest.NewServer(promhttp.HandlerFor(registry, promhttp.HandlerOpts{EnableOpenMetrics: true}))
+	t.Cleanup(server.Close)
+	s.address = server.Listener.Addr().String()
+	s.run(func(ctx context.Context) error {
+		if err := ledger.Run(ctx); ctx.Err() == nil {
+			t.Error("the ledger has stopped:", err)
+		}
+		return nil
+	})
+	var sent int
+	s.often(time.Second, func(ctx context.Context) {
+		_ = pgx.BeginFunc(ctx, s.db.Pool, func(tx pgx.Tx) (err error) {
+			for range 1 + rand.IntN(20) {
+				sent++
+				err = errors.Join(err, ledger.PublishTx(ctx, tx, "entries", Booked{ID: news(), Account: rand.IntN(400), Closed: sent%3000 == 0}))
+			}
+			return err
+		})
+	})
+	return s
 }
 
 // checkOut has sagas, of which a few are undone.
