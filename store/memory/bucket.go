@@ -34,7 +34,7 @@ func (s *Store) Lease(_ context.Context, request store.LeaseRequest) (lease stor
 	for _, cursor := range request.Idle {
 		_ = o.save(cursor) // a lost bucket is left out of the result
 	}
-	lease = store.Lease{Origin: "memory", Share: o.share(request.Relay, now)}
+	lease = store.Lease{Origin: o.origin, Share: o.share(request.Relay, now)}
 	lease.Unparked = slices.Clone(request.Unparked)
 	for _, one := range o.parked {
 		lease.Unparked = slices.DeleteFunc(lease.Unparked, func(bucket int) bool { return bucket == one.Bucket && !one.Released })

@@ -36,7 +36,7 @@ func (s *Store) Clone() *Store {
 func (s yielding) Home(context.Context) (string, error) { return s.home, nil }
 
 func (o *outbox) copyTo(c *outbox) {
-	c.commits, c.number, c.delays, c.buckets = o.commits, o.number, o.delays, o.buckets
+	c.origin, c.commits, c.number, c.delays, c.buckets = o.origin, o.commits, o.number, o.delays, o.buckets
 	c.relays, c.parked, c.retryAt = maps.Clone(o.relays), cloneValues(o.parked), maps.Clone(o.retryAt)
 	c.messages, c.delayed = slices.Clone(o.messages), slices.Clone(o.delayed)
 	for i := range c.delayed {

@@ -3,6 +3,7 @@ package memory
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"maps"
 	"slices"
@@ -19,6 +20,7 @@ import (
 // is how many transactions have committed messages, in decimal.
 type outbox struct {
 	clock    *clock
+	origin   string // differs between stores, or a sink would take one store's messages for those of another
 	commits  int64
 	number   int64
 	delays   int64 // numbers the delayed messages
@@ -47,7 +49,7 @@ type delayed struct {
 
 func newOutbox(clock *clock, watches watches) *outbox {
 	o := &outbox{
-		clock: clock, watches: watches,
+		clock: clock, watches: watches, origin: rand.Text(),
 		relays: make(map[store.RelayID]time.Time), parked: make(map[int64]*store.ParkedMessage),
 		retryAt: make(map[int64]time.Time), appended: bell.New(),
 	}

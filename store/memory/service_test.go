@@ -56,6 +56,18 @@ func TestClone_HasOnlyWhatIsCommitted(t *testing.T) {
 	require.EqualValues(t, 1, state.Delayed)
 }
 
+func TestOutbox_HasItsOwnOriginWhichACloneKeeps(t *testing.T) {
+	t.Parallel()
+	originOf := func(st *memory.Store) string {
+		lease, err := st.Lease(t.Context(), store.LeaseRequest{Relay: store.RelayID{1}, For: time.Minute})
+		require.NoError(t, err)
+		return lease.Origin
+	}
+	st := memory.New()
+	require.NotEqual(t, originOf(st), originOf(memory.New()))
+	require.Equal(t, originOf(st), originOf(st.Clone()))
+}
+
 func TestClone_IsNoticedByAService(t *testing.T) {
 	t.Parallel()
 	type Order struct {
