@@ -22,12 +22,12 @@ func exempt(name, page, sentence string) *exemption {
 // The judge lets these go, each for one message at one consumer.
 var (
 	// A topic may get an event twice, if the relay's second copy comes after the broker has deleted the first. No receiver may take it twice.
-	copyOutlasts = exempt("copy-outlasts", "guarantees.md", "A relay's copy that comes later than that may run again, and the relay warns.")
+	copyOutlasts = exempt("copy-outlasts", "guarantees.md", "a second copy of an event after the retention, that copy may run again, and the relay warns.")
 	// An event that was published after a backup may be published again after the restore.
 	restoreRepeats = exempt("restore-repeats", "guarantees.md", "a handler that runs again after a restore publishes its messages again, with the same IDs.")
 	// A request may repeat its payment, and so may a consumer that can't check. Such a consumer's message may pass lost ones.
 	untilItIsKnown = exempt("until-it-is-known", "guarantees.md",
-		"What runs before a loss is proven or declared is not held: it overtakes the lost work, and a payment has only its provider key to protect it.")
+		"It overtakes the lost work, and a payment has only its idempotency key at the provider to protect it.")
 	// A message has lost its turn at the consumer whose dead letter it was.
 	lettersArePassed = exempt("letters-are-passed", "guarantees.md", "Without `HoldKey`, later messages overtake a dead letter")
 	// With HoldKey, that holds for two classes of letters.
@@ -42,7 +42,7 @@ var (
 	lossIsSaid = exempt("loss-is-said", "guarantees.md",
 		"If the broker deletes messages that a consumer has not read, the service reports that until an operator answers.")
 	// No event is owed if the retirement of a rebuilt consumer has named its letter.
-	unpublishedIsListed = exempt("unpublished-is-listed", "guarantees.md", "Retiring the earlier consumer lists its dead letters for which neither has published.")
+	unpublishedIsListed = exempt("unpublished-is-listed", "guarantees.md", "the command lists its dead letters for which neither consumer has published events.")
 	// A job owes no run for a time at which it could not run, unless it catches up on all.
 	missedTimes = exempt("missed-times", "jobs.md", "| several times were missed | only the latest time is run |")
 	// A client that has tried for six days is owed no answer. Nor does a producer resend after that time.
@@ -53,9 +53,9 @@ var (
 	// That may be a pause of its receiver, if the pause has warned of it.
 	pauseIsSaid = exempt("pause-is-said", "sagas.md", "`oncebox consumers pause` says which sagas turn back, and when.")
 	// Or the operator, if its own payment has met a fault.
-	unknownWaits = exempt("unknown-waits", "guarantees.md", "Otherwise it may need an operator.")
+	unknownWaits = exempt("unknown-waits", "guarantees.md", "If it does not allow a repeat, an operator may have to check the call.")
 	// It may also turn back if its own answer or payment is lost, or has expired.
-	goneHoldsNothing = exempt("gone-holds-nothing", "guarantees.md", "One that has expired, or whose loss an operator has acknowledged, holds no timeout.")
+	goneHoldsNothing = exempt("gone-holds-nothing", "guarantees.md", "The timeout does not wait for a message that has expired, or whose loss at the broker an operator has acknowledged.")
 	// Or if its command has waited past its receiver's retention.
 	oldCommand = exempt("old-command", "sagas.md", "A command of that age does not run.")
 )
@@ -65,7 +65,7 @@ var (
 	// After a change of keys, nothing from before it is resent or replayed.
 	stableKey = exempt("stable-key", "guarantees.md", "under a stable [key](consumers.md#keys)")
 	// Nor is a backup from before it restored, if a receiver goes by IDs that derive from those keys.
-	backupAfterRekey = exempt("backup-after-rekey", "guarantees.md", "A restore to before a change of keys gives events other IDs, and the service warns of that.")
+	backupAfterRekey = exempt("backup-after-rekey", "guarantees.md", "the events that it publishes again get other IDs, and the service warns of that.")
 	// Each restore is declared, and its backup is young enough for the broker to replay what has come since.
 	restoreByProcedure = exempt("restore-by-procedure", "guarantees.md", "Follow the [procedure](restore.md).")
 	// No backup is from before a job's first report.
