@@ -3,8 +3,8 @@ module github.com/oncebox/oncebox/cmd/redis
 go 1.26.0
 
 require (
-	github.com/oncebox/oncebox v0.0.0-20270105080823-d3694514f118
-	github.com/oncebox/oncebox/store/redis v0.0.0-20270105080823-d3694514f118
+	github.com/oncebox/oncebox v0.0.0-20270105085527-7fd3a4792c00
+	github.com/oncebox/oncebox/store/redis v0.0.0-20270105085527-7fd3a4792c00
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/spf13/cobra v1.10.2
 )
