@@ -38,7 +38,7 @@ func (f found) lines(export string) []line {
 	}
 	of := " --consumer billing --scope " + f.billed.Scope
 	return []line{
-		{"stuck", ""}, {"doctor", ""}, {"top --once --every 100ms", ""}, {"migrate status", ""}, {"migrate up", ""}, {"migrate print", ""}, {"migrate grants --role billing", ""},
+		{"version", ""}, {"stuck", ""}, {"doctor", ""}, {"top --once --every 100ms", ""}, {"migrate status", ""}, {"migrate up", ""}, {"migrate print", ""}, {"migrate grants --role billing", ""},
 		{"keys id" + of, f.billed.ID}, {"keys assess", f.billed.ID + "\norder-1"}, {"keys vet", f.billed.ID + "\ncreated_at"},
 		{"story", f.billed.ID}, {"story --scope " + f.billed.Scope, f.billed.ID}, {"story --scope " + f.sold.Scope, f.sold.ID}, {"deferred list", ""}, {"jobs list", ""},
 		{"claims show" + of, f.billed.ID}, {"claims forget --dry-run" + of, f.billed.ID}, {"claims forget --why again" + of, f.billed.ID},

@@ -76,7 +76,7 @@ func (p *program) args(words string) []string {
 }
 
 // offline are commands that need no database.
-var offline = regexp.MustCompile(`^(keyset|keys (id|assess|vet))\b`)
+var offline = regexp.MustCompile(`^(version|keyset|keys (id|assess|vet))\b`)
 
 // commands are the paths of all commands that there are below one, with itself.
 func (p *program) commands(t *testing.T, above ...string) [][]string {
