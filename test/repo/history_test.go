@@ -21,9 +21,9 @@ var ofHistory = []string{"CHANGELOG.md", "docs/upgrading.md"}
 // commitIn finds the commit of a release, or a word that looks like another.
 func commitIn(t *testing.T) func(text string) string {
 	t.Helper()
-	makefile, err := os.ReadFile("Makefile")
+	page, err := os.ReadFile("docs/upgrading.md")
 	require.NoError(t, err)
-	releases := strings.Fields(strings.Join(found(`RELEASES := (.+)`, string(makefile)), " "))
+	releases := found(`(?m)^\| v[\d.]+ \| ([0-9a-f]{7,}) \|`, string(page))
 	require.NotEmpty(t, releases)
 	return regexp.MustCompile(strings.Join(releases, "|") + `|(?i:commit|release) [0-9a-f]{7,40}\b`).FindString
 }
@@ -44,6 +44,13 @@ func TestHistory_IsOnOnePage(t *testing.T) {
 			t.Errorf("%s has %q, which belongs into docs/upgrading.md", page, said)
 		}
 	}
+}
+
+func TestUpgrading_FitsOnTwoScreens(t *testing.T) {
+	t.Parallel()
+	page := textsOf(t, ".md")["docs/upgrading.md"]
+	require.LessOrEqual(t, strings.Count(page, "\n"), 80)
+	require.LessOrEqual(t, len(strings.Fields(strings.ReplaceAll(page, "|", " "))), 750)
 }
 
 // publicPackages returns what go doc shows of each package that users can import or install, by its folder.
@@ -68,54 +75,13 @@ func publicPackages(t *testing.T) map[string]*doc.Package {
 	return packages
 }
 
-// commentsOf returns the comments of a package, and of its exported names and fields.
-func commentsOf(pkg *doc.Package) string {
-	comments := []string{pkg.Doc}
-	within := func(node ast.Node) bool {
-		if comment, is := node.(*ast.Comment); is {
-			comments = append(comments, comment.Text)
-		}
-		return true
-	}
-	values, functions := slices.Concat(pkg.Consts, pkg.Vars), pkg.Funcs
-	for _, one := range pkg.Types {
-		comments = append(comments, one.Doc)
-		ast.Inspect(one.Decl, within)
-		values, functions = slices.Concat(values, one.Consts, one.Vars), slices.Concat(functions, one.Funcs, one.Methods)
-	}
-	for _, one := range values {
-		comments = append(comments, one.Doc)
-		ast.Inspect(one.Decl, within)
-	}
-	for _, one := range functions {
-		comments = append(comments, one.Doc)
-	}
-	return strings.Join(comments, "\n")
-}
-
-func TestHistory_TheAPIReferenceNamesNoCommit(t *testing.T) {
+// A reader of stored data names the release that wrote it by its number.
+func TestHistory_NoSourceFileNamesACommit(t *testing.T) {
 	t.Parallel()
 	commit := commitIn(t)
-	for folder, pkg := range publicPackages(t) {
-		if named := commit(commentsOf(pkg)); named != "" {
-			t.Errorf("go doc of %s names %s, which belongs into docs/upgrading.md", folder, named)
-		}
-	}
-}
-
-func TestHistory_NoMessageNamesACommit(t *testing.T) {
-	t.Parallel()
-	commit := commitIn(t)
-	for file, text := range textsOf(t, ".go") {
-		if isTest(file) || file == "internal/triage/causes.go" { // it only digests a former reason, to know that one's ID
-			continue
-		}
-		parsed, err := parser.ParseFile(token.NewFileSet(), file, text, parser.SkipObjectResolution)
-		require.NoError(t, err)
-		for node := range ast.Preorder(parsed) {
-			if literal, is := node.(*ast.BasicLit); is && commit(literal.Value) != "" {
-				t.Errorf("%s has a text that names %s", file, commit(literal.Value))
-			}
+	for file, text := range textsOf(t, ".go", ".sql", ".html", ".js", ".yaml", ".json") {
+		if named := commit(text); named != "" && !isTest(file) {
+			t.Errorf("%s names %s: use the release's number, which docs/upgrading.md has", file, named)
 		}
 	}
 }
