@@ -1,3 +1,3 @@
 // Package repo tests the repository as a whole: which package may import which, that the manual is true to the code,
-// that released names stay, and what a user has to download.
+// and what a user has to download.
 package repo

@@ -150,8 +150,8 @@ func TestManual_LinksLeadSomewhereFromPagesAndFromCode(t *testing.T) {
 			t.Errorf("%s links to %s, which is not there", from, file)
 			return
 		}
-		page, _ := os.ReadFile(file) // a folder has no anchors
-		if anchor == "" || strings.Contains(string(page), `<a id="`+anchor+`"`) {
+		page, _ := os.ReadFile(file)                                                                                  // a folder has no anchors
+		if anchor == "" || strings.HasPrefix(file, designs) && strings.Contains(string(page), `<a id="`+anchor+`"`) { // only generated pages have those
 			return
 		}
 		for _, heading := range found(`(?m)^#+ (.+)$`, fenced.ReplaceAllString(string(page), "")) {

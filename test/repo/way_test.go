@@ -41,7 +41,7 @@ func startOf(t *testing.T, texts map[string]string) []string {
 
 // prose returns a page without its code and the addresses of its links, in one line.
 func prose(page string) string {
-	return normalize(regexp.MustCompile("(?s)```.*?```|`[^`]*`|\\]\\([^)]*\\)|<a id=[^>]*>").ReplaceAllString(page, " "))
+	return normalize(regexp.MustCompile("(?s)```.*?```|`[^`]*`|\\]\\([^)]*\\)").ReplaceAllString(page, " "))
 }
 
 // So each page is two clicks from the README.

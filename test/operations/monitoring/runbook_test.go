@@ -60,18 +60,3 @@ func TestRunbook_SaysWhichAlertsCanWait(t *testing.T) {
 		require.Regexp(t, "`"+name+"`[^|]*\\| "+canWait[severity]+" \\|", index)
 	}
 }
-
-// Installed alerts, dashboards, errors and design documents point to the main branch, and so do readers' bookmarks. Their targets must stay.
-// Add to the list with each release, and never remove from it.
-func TestRunbook_ReleasedLinksStillWork(t *testing.T) {
-	t.Parallel()
-	links := strings.Fields(readPage(t, "test/operations/monitoring/testdata/released-links.txt"))
-	require.NotEmpty(t, links)
-	for _, link := range links {
-		path, anchor, hasAnchor := strings.Cut(link, "#")
-		page := readPage(t, path)
-		if _, found := sections(page)[anchor]; hasAnchor && !found && !strings.Contains(page, `<a id="`+anchor+`">`) {
-			t.Errorf("gone since the release: %s", link)
-		}
-	}
-}

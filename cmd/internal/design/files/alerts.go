@@ -65,7 +65,7 @@ func own(plan design.Plan, ours bool) (rules []alert) {
 	if names := about(func(one design.Action) bool { return one.Fingerprint.Is || len(one.Compared) > 0 }); names != "" {
 		rules = append(rules, alert{
 			name: "KeysReused", expr: `sum by (consumer) (increase(idempotency_fingerprint_mismatches_total{` + names + `}[10m])) > 0`, page: page,
-			summary: "Two intents of {{ $labels.consumer }} share a key, and the second was not handled" + costs, then: "keys-that-are-used-twice",
+			summary: "Two intents of {{ $labels.consumer }} share a key, and the second was not handled" + costs, then: "reused-keys",
 		})
 	}
 	if names := about(outside); names != "" && ours {
