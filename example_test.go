@@ -199,12 +199,11 @@ func ExampleService_Encode() {
 	// Output: {"order_id":"o1","cents":1250} map[name:OrderPlaced oncebox_ordering_key:o1]
 }
 
-// A consumer that has run under an earlier release opts in to the strict rules.
-func ExampleReading() {
+// Run has refused this deployment, because its orders have another key, and has printed the name of that change.
+func ExampleSettings_accept() {
 	s := oncebox.New(oncebox.Postgres(os.Getenv("ONCEBOX_POSTGRES_DSN")), oncebox.Config{Broker: sqlqueue.Broker{}})
-	oncebox.Describe(s, oncebox.Type[OrderPlaced]{Aliases: []string{"order.created"}})
 	oncebox.Handle(s, "billing", "orders", bill)
-	s.Configure(func(c *oncebox.Settings) { c.Reading = oncebox.Strict })
+	s.Configure(func(c *oncebox.Settings) { c.Accept = []string{"keys-5d41402a"} }, "billing")
 	if err := s.Run(context.Background()); err != nil {
 		log.Fatal(err)
 	}

@@ -26,7 +26,7 @@ func (m *simulation) booking(rekeyed bool) *simulated {
 	s := m.service()
 	if rekeyed {
 		oncebox.Describe(s, oncebox.Type[booked]{Key: func(one booked) string { return "new " + one.ID }})
-		s.Configure(func(set *oncebox.Settings) { set.KeysMayChange = true })
+		s.Configure(func(set *oncebox.Settings) { set.Accept = []string{"keys-76c2560e"} }) // programs hold such names, so they never change
 	}
 	if !m.leased {
 		oncebox.Handle(s, "booking", "entries", func(_ context.Context, tx *memory.Tx, one booked) error { return tx.Append("books", one.ID) })

@@ -251,7 +251,7 @@ func (c *core) orderOfEvents(w *wired) func(*message.Message) string {
 	}
 }
 
-// keyOfAnswer is its ID. Receivers of release d158059e and earlier give both outcomes of a command the same.
+// keyOfAnswer is its ID. Receivers of v0.5.0 and earlier give both outcomes of a command the same.
 func keyOfAnswer(answer *message.Message) (dedup.Key, error) {
 	key, err := consumer.MessageUUID().Key(answer)
 	if err == nil && answer.Metadata[address.Outcome] == address.Refused {

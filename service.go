@@ -38,8 +38,7 @@ type Config struct {
 	// without a pooler in transaction mode. Otherwise Run names the command if the tables are missing or too old.
 	Migrate bool
 	// WaitForServers is how long Run waits at its start for a database or a broker that is not up, before it returns their
-	// error. Defaults to 2 minutes; negative: without a limit. With time.Nanosecond it asks only once. After an upgrade,
-	// see docs/upgrading.md#other-differences.
+	// error. Defaults to 2 minutes; negative: without a limit. With time.Nanosecond it asks only once.
 	WaitForServers time.Duration
 	// Listen is the address for operators, such as "localhost:8080", at which the service serves [Service.Handler].
 	// That has no login, so keep it from the public. Defaults to none.

@@ -190,7 +190,7 @@ func (g *Guard) read(r *http.Request) (request intent, refused *problem) {
 		}
 		if both := engine.Respelled(request.Fingerprint, usual); g.transact != nil {
 			request.Fingerprint = both
-		} else { // releases 1bfadef and 1f313ed have leased guards, and would refuse the retry if that were stored
+		} else { // a leased guard stores the call as it was sent, which is what its records of all releases hold
 			request.former = both
 		}
 	}

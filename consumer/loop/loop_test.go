@@ -20,6 +20,7 @@ import (
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/servicestate"
+	"github.com/oncebox/oncebox/internal/testing/refusal"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
@@ -239,17 +240,18 @@ func TestRun_RefusesByNameWhatWouldRepeatMessagesOrNeedsTheBroker(t *testing.T) 
 func TestRun_RefusesAnotherKeyUntilThatIsAcceptedAndLetsARollbackStart(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(t *testing.T, b *bed) {
-		keyedBy := func(path string, accepted bool) *service {
-			return b.service("billing", b.billing, func(c *oncebox.Settings) { c.Key, c.KeysMayChange = consumer.JSONFields(path), accepted })
+		keyedBy := func(path string, accepted ...string) *service {
+			return b.service("billing", b.billing, func(c *oncebox.Settings) { c.Key, c.Accept = consumer.JSONFields(path), accepted })
 		}
-		stop := b.start(keyedBy("id", false))
+		stop := b.start(keyedBy("id"))
 		b.deliver(`{"id": "o1"}`, "")
 		stop()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		require.ErrorContains(t, keyedBy("order.id", false).Run(ctx), `its key was JSONFields("id"), and now is JSONFields("order.id")`)
+		refused := keyedBy("order.id").Run(ctx)
+		require.ErrorContains(t, refused, `its key was JSONFields("id"), and now is JSONFields("order.id")`)
 
-		for _, next := range []*service{keyedBy("order.id", true), keyedBy("order.id", false), keyedBy("id", false)} {
+		for _, next := range []*service{keyedBy("order.id", refusal.Names(refused)...), keyedBy("order.id"), keyedBy("id")} {
 			b.start(next)()
 		}
 		require.Equal(t, 4, strings.Count(b.logged(), "service has started"))

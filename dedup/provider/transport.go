@@ -38,7 +38,7 @@ type TransportConfig struct {
 	Parameters func(req *http.Request, body []byte) (map[string]dedup.Value, error)
 	// SameAccount lists API keys, passwords or OAuth client IDs that belong to one account. A call that was made with one of
 	// them may be retried with another, so list the old and the new key when you rotate. Don't list keys of different
-	// accounts: a retry would charge again. Empty entries are ignored. After an upgrade, see docs/upgrading.md#payments. Optional.
+	// accounts: a retry would charge again. Empty entries are ignored. Optional.
 	SameAccount []string
 	// Harmless reports whether a request has no effect despite its method, such as a search by POST. Such requests
 	// pass through unchanged, as GET, HEAD, OPTIONS, TRACE and OAuth token requests always do. Optional.

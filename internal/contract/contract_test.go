@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/testing/refusal"
 )
 
 type (
@@ -55,7 +56,7 @@ func TestCompare_RefusesWhatWouldLoseDoubleOrStrand(t *testing.T) {
 	} {
 		c, now := signed(first().Terms), changed(row.change)
 		require.ErrorContains(t, errors.Join(c.Compare(now).Refusals...), said)
-		now.Accepts = true
+		now.Consent.Names = refusal.Names(errors.Join(c.Compare(now).Refusals...))
 		require.Equal(t, row.final, len(c.Compare(now).Refusals) > 0, said)
 		c.Sign(now.Terms)
 		require.Empty(t, c.Compare(first()).Refusals, "a rollback starts")

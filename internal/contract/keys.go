@@ -1,7 +1,6 @@
 package contract
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -54,33 +53,46 @@ func (t Terms) typesCalled(alias string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.Types)), func(name string) bool { return !slices.Contains(t.Types[name].Names, alias) })
 }
 
-// keepsNames returns an error if an alias, such as the name of a Go type, has moved from one type to another.
-func (c *Contract) keepsNames(now Terms) error {
+// miss is a change after which a deployment would not find the claims of earlier ones.
+type miss struct {
+	change Change
+	cause  string
+}
+
+// movedNames returns the aliases, such as the name of a Go type, that have moved from one type to another.
+func (c *Contract) movedNames(now Terms) (all []miss) {
 	for _, alias := range slices.Sorted(maps.Keys(now.Handled())) {
 		then, is := c.latest(func(t Terms) bool { return len(t.typesCalled(alias)) > 0 }), now.typesCalled(alias)
 		if then == nil || len(is) != 1 {
 			continue
 		}
 		if was := then.typesCalled(alias); !slices.Contains(was, is[0]) && !slices.Contains(now.Ignore, was[0]) {
-			return fmt.Errorf("has handled %q as %q, and now handles it as %q. A type's name is part of its keys: Describe it with its former Name", alias, was[0], is[0])
+			all = append(all, renaming(was[:1], is,
+				fmt.Sprintf("has handled %q as %q, and now handles it as %q. A type's name is part of its keys: Describe it with its former Name", alias, was[0], is[0])))
 		}
 	}
-	return nil
+	return all
 }
 
-// findsClaims returns an error if a deployment would not find the claims of the earlier ones.
-func (c *Contract) findsClaims(start Start) error {
+// renaming is the miss of types that come in place of others.
+func renaming(gone, added []string, cause string) miss {
+	return miss{Change{"type", fmt.Sprintf("%q %q", gone, added)}, cause}
+}
+
+// missedClaims returns each change by which a deployment would not find the claims of the earlier ones.
+func (c *Contract) missedClaims(start Start) (all []miss) {
 	now, last := start.Terms, c.Last().Terms
 	inRegion := c.Last().readsBeside(start)
 	if here := c.latest(now.ReadsAs); inRegion && here != nil {
 		last, inRegion = here.Terms, false
 	}
-	switch {
-	case now.Leased != last.Leased:
-		return errors.New("changes between Handle and HandleLeased, whose claims are separate")
-	case now.source() != last.source():
-		return fmt.Errorf("took its keys from %s, and now takes them from %s: Configure the Key and the Fingerprint that it had, or none if it had none",
-			last.source(), now.source())
+	if now.Leased != last.Leased {
+		all = append(all, miss{Change{"leased", strconv.FormatBool(now.Leased)}, "changes between Handle and HandleLeased, whose claims are separate"})
+	}
+	if now.source() != last.source() { // no type keeps its key then
+		return append(all, miss{Change{"keys", string(encoded(last.Keys)), string(encoded(now.Keys))},
+			fmt.Sprintf("took its keys from %s, and now takes them from %s: Configure the Key and the Fingerprint that it had, or none if it had none",
+				last.source(), now.source())})
 	}
 	for _, name := range slices.Sorted(maps.Keys(now.Keys)) {
 		if then := c.latest(func(t Terms) bool { return t.hasType(name) }); then != nil && then.Keys[name] != now.Keys[name] && last.Keys[name] != now.Keys[name] {
@@ -88,27 +100,27 @@ func (c *Contract) findsClaims(start Start) error {
 			if name != OfCQRS && name != ByMarshaler {
 				shown = strconv.Quote(name)
 			}
-			err := fmt.Errorf("the key of %s was %s, and now is %s", shown, then.Keys[name], now.Keys[name])
+			cause := fmt.Sprintf("the key of %s was %s, and now is %s", shown, then.Keys[name], now.Keys[name])
 			if quotedPath.MatchString(then.Keys[name]) && quotedPath.MatchString(now.Keys[name]) {
-				err = fmt.Errorf("%w %s", err, ifRenamed)
+				cause += " " + ifRenamed
 			}
-			return err
+			all = append(all, miss{Change{"keys", name, then.Keys[name], now.Keys[name]}, cause})
 		}
 	}
-	if err := c.keepsNames(now); err != nil && now.source() == "its types" {
-		return err
+	if now.source() == "its types" {
+		all = append(all, c.movedNames(now)...)
 	}
 	gone := slices.DeleteFunc(now.lacks(last), func(name string) bool { return slices.Contains(now.Ignore, name) })
 	switch added := last.lacks(now); {
 	case len(gone) == 0 || len(added) == 0 || inRegion:
 	case now.Keys[""] == CQRSKey && !slices.Contains(gone, ByMarshaler) && !slices.Contains(added, ByMarshaler):
-		return fmt.Errorf("has handled %q, and now handles %q instead. A type's name is part of its claims: let the marshaler's "+
-			"GenerateName return the former one", gone, added)
+		all = append(all, renaming(gone, added, fmt.Sprintf("has handled %q, and now handles %q instead. A type's name is part of its claims: "+
+			"let the marshaler's GenerateName return the former one", gone, added)))
 	case now.source() == "its types":
-		return fmt.Errorf("has handled %q, and now handles %q instead. A type's name is part of its keys: if the type was renamed, "+
-			"Describe it with its former Name; if not, Configure the former in Ignore", gone, added)
+		all = append(all, renaming(gone, added, fmt.Sprintf("has handled %q, and now handles %q instead. A type's name is part of its keys: "+
+			"if the type was renamed, Describe it with its former Name; if not, Configure the former in Ignore", gone, added)))
 	}
-	return nil
+	return slices.CompactFunc(all, func(a, b miss) bool { return slices.Equal(a.change, b.change) }) // several aliases may show one renaming
 }
 
 // FullNames returns for each name of a type those of its stated names that are more than a word, as [payload.FullName] writes them.

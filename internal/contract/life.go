@@ -113,12 +113,11 @@ func (c *Contract) Stop(terms Terms, now time.Time) {
 	}
 }
 
-// Ask begins the wait for a sign of life from the deployments on a topic that have given none. A process of release
-// e0af4f26 answers: it saves its contract if Silent is not zero, and thereby drops Asked.
+// Ask begins the wait for a sign of life from the deployments on a topic that have given none, as those that v0.4.0 has stored.
 func (c *Contract) Ask(on Terms, now time.Time) {
 	for i, d := range c.Deployments {
 		if d.Runs() && d.ReadsAs(on) && d.Seen.IsZero() && d.Asked.IsZero() {
-			c.Deployments[i].Asked, c.Deployments[i].Silent = now, max(d.Silent, 1)
+			c.Deployments[i].Asked = now
 		}
 	}
 }
@@ -164,7 +163,7 @@ func (c *Contract) mayHaveHad(typ string, hasRun bool) bool {
 func (c *Contract) OtherKeysUntil(terms Terms, alive time.Time) (until time.Time) {
 	for _, d := range c.Deployments {
 		alone := Contract{Deployments: []Deployment{d}}
-		if differ(d.Topic, terms.Topic) || alone.findsClaims(Start{Terms: terms}) == nil {
+		if differ(d.Topic, terms.Topic) || len(alone.missedClaims(Start{Terms: terms})) == 0 {
 			continue
 		}
 		last := alive

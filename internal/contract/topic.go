@@ -30,7 +30,7 @@ type Neighbour struct {
 
 // CompareTopic holds the types that a start gains against the other consumers of its topic, and adds what it finds to v.
 func (c *Contract) CompareTopic(v *Verdict, name string, now Start, all []Neighbour) {
-	now.Accepts = now.Accepts || c.Find(now.Terms) >= 0
+	returning := now.Returning || c.Find(now.Terms) >= 0
 	for _, other := range all {
 		if other.latest(now.ReadsAs) == nil {
 			continue
@@ -44,30 +44,35 @@ func (c *Contract) CompareTopic(v *Verdict, name string, now Start, all []Neighb
 		if len(gained) == 0 {
 			continue
 		}
-		moved := -1
-		for i, typ := range slices.Backward(gained) {
+		var moved []shared
+		for _, typ := range gained {
 			if !other.hasLeft(typ, name, now, all) {
 				continue
 			}
-			if v.Took = append(v.Took, Move(other.Name, typ.theirs)); typ.theirs == anyType && other.HasRun || other.mayHaveHad(typ.theirs, other.HasRun) {
-				moved = i
+			v.Took = append(v.Took, Move(other.Name, typ.theirs))
+			if hadMessages := typ.theirs == anyType && other.HasRun || other.mayHaveHad(typ.theirs, other.HasRun); hadMessages && !slices.Contains(moved, typ) {
+				moved = append(moved, typ)
 			}
 		}
 		mayRunOn := func(typ shared) bool {
 			return other.Next == nil && other.Retired.IsZero() && other.keeps(typ.theirs, now.Terms, now.At)
 		}
 		switch isNew := len(c.Deployments) == 0 && mayRunOn(gained[0]); {
-		case isNew && (moved >= 0 || !other.isBeside(now)):
-			sure := moved >= 0 || other.HasRun && (now.Group == other.Last().Group || isSlip(name, other.Name))
-			v.object(now.Accepts || !sure, "is new, and has the topic and types of consumer %q, which this service lacks.%s If that was renamed, give it its name back: "+
-				"a new name has no claims, and handles again all that the topic holds. If it is meant to, Configure Rebuilds", other.Name, other.howToRunBeside(now))
-		case moved >= 0:
-			var otherWay string
-			if mayRunOn(gained[moved]) {
-				otherWay = other.howToRunBeside(now)
+		case isNew && (len(moved) > 0 || !other.isBeside(now)):
+			sure := len(moved) > 0 || other.HasRun && (now.Group == other.Last().Group || isSlip(name, other.Name))
+			v.Object(now, returning || !sure, Change{"rename", other.Name},
+				"is new, and has the topic and types of consumer %q, which this service lacks.%s If that was renamed, give it its name back: "+
+					"a new name has no claims, and handles again all that the topic holds. If it is meant to, Configure Rebuilds", other.Name, other.howToRunBeside(now))
+		default:
+			for _, typ := range moved {
+				var otherWay string
+				if mayRunOn(typ) {
+					otherWay = other.howToRunBeside(now)
+				}
+				v.Object(now, returning || !other.Retired.IsZero(), Change{"takeover", other.Name, typ.theirs, typ.as},
+					"takes over %s from consumer %q, whose claims it does not get.%s Messages that the topic still holds, or that "+
+						"return, would be handled again: leave the type with %[2]q, or first give this consumer a topic of its own", typ, other.Name, otherWay)
 			}
-			v.object(now.Accepts || !other.Retired.IsZero(), "takes over %s from consumer %q, whose claims it does not get.%s Messages that the topic still holds, or that "+
-				"return, would be handled again: leave the type with %[2]q, or first give this consumer a topic of its own", gained[moved], other.Name, otherWay)
 		}
 	}
 }

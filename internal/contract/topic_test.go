@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/testing/refusal"
 )
 
 // handling returns the terms of a consumer of "orders". Without types it takes every message.
@@ -84,7 +85,7 @@ func TestCompareTopic_RefusesATypeThatComesToOtherClaims(t *testing.T) {
 		s := newScene()
 		change(s)
 		require.Len(t, s.verdict().Refusals, 1, name)
-		s.now.Accepts = true
+		s.now.Consent.Names = refusal.Names(s.verdict().Refusals[0])
 		require.Empty(t, s.verdict().Refusals, name)
 		require.Len(t, s.verdict().Warnings, 1, name)
 	}

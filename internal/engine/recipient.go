@@ -19,8 +19,8 @@ import (
 // two forms:
 //
 //   - A [typedFingerprint], which has no type if the message has none. It matches any fingerprint that is set later.
-//   - The [nameFingerprint] of the handler, for a message without a type where there may be several handlers. Release
-//     1f313ed stores and expects this form once it knows of several, and would take the first form for a reused key.
+//   - The [nameFingerprint] of the handler, for a message without a type where there may be several handlers. Records
+//     have this form since v0.2.0.
 
 // Recipient is the router's handler that has received a message of a leased consumer. The zero value stands for none.
 type Recipient struct {

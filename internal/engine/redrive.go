@@ -97,7 +97,7 @@ const (
 
 var errNoAddresseeYet = errors.New("it was redriven for another consumer, which has not come for it yet")
 
-// An addressee reports with its copy. Others wait addresseeWithin for that. One of an earlier release does not if it has just reported.
+// An addressee reports with its copy. Others wait addresseeWithin for that.
 const addresseeWithin, addresseePause = 30 * time.Second, time.Second
 
 // rollout is how long a consumer's former name may still run beside its new one.

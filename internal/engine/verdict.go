@@ -86,8 +86,8 @@ func (m typedFingerprint) contradicts(other typedFingerprint) bool {
 }
 
 // Respelled returns the fingerprint of a call that clients spell in several ways, from those of the call as it was sent and in its usual
-// spelling. It matches every call with one of the two. The usual one takes the place of a type and a handler, so the releases from
-// a31056e4 to d158059e compare only the call as it was sent, as they do with their own records.
+// spelling. It matches every call with one of the two. The usual one takes the place of a type and a handler, so a record
+// that holds only the call as it was sent, as those up to v0.5.0 do, still matches.
 func Respelled(asSent, usual dedup.Fingerprint) dedup.Fingerprint {
 	start := contentOf(usual)
 	made, _ := typedFingerprint{[6]byte(start[:]), [4]byte(start[6:]), contentOf(asSent)}.fingerprint() // it has the right length

@@ -13,8 +13,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// A letter that is published again reaches every consumer of its topic. Those of an earlier release, or of another topic,
-// go by their own claims.
+// A letter that is published again reaches every consumer of its topic. Those of another topic go by their own claims.
 
 // Readers knows which topics the consumers of a store have reported.
 type Readers struct{ reports []store.Reported }

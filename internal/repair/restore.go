@@ -88,7 +88,7 @@ func (a BeginRestore) Do(ctx context.Context, st *roles.Store) (RestoreBegun, er
 	if err := servicestate.BeginRestore(ctx, st, begun.Backup.At, now); err != nil {
 		return begun, err
 	}
-	for _, name := range begun.Leased { // for the audit trail, and for processes of earlier releases
+	for _, name := range begun.Leased { // for the audit trail
 		if err := st.Repairs.Distrust(ctx, store.DistrustOrder{Consumer: name, Until: now, Who: a.Who, Why: a.Why}); err != nil {
 			return begun, err
 		}

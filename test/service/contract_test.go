@@ -14,6 +14,7 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/refusal"
 )
 
 // refusalOf returns the error with which a deployment does not start.
@@ -23,7 +24,17 @@ func (b *bed) refusalOf(parts ...wiring) error {
 	return s.Run(b.t.Context())
 }
 
-var accepting = configured(func(c *oncebox.Settings) { c.KeysMayChange = true })
+// accepted returns a deployment that also has the names which its refusal prints.
+func (b *bed) accepted(parts ...wiring) wiring {
+	names := refusal.Names(b.refusalOf(parts...))
+	require.NotEmpty(b.t, names)
+	return func(s *oncebox.Service[pgx.Tx]) {
+		for _, add := range parts {
+			add(s)
+		}
+		s.Configure(func(c *oncebox.Settings) { c.Accept = names })
+	}
+}
 
 func TestContract_IsSignedBeforeTheFirstMessage(t *testing.T) {
 	type byTime struct {
@@ -40,10 +51,10 @@ func TestContract_IsSignedBeforeTheFirstMessage(t *testing.T) {
 	}
 	b := setup(t)
 	s := b.deploy(bills[byTime]("Changed"))
-	require.ErrorContains(t, b.refusalOf(bills[byNumber]("Changed"), accepting), `once:"version=Changed2"`)
+	require.ErrorContains(t, b.refusalOf(b.accepted(bills[byNumber]("Changed"))), `once:"version=Changed2"`)
 	b.insert(`{}`, `{"id": "v1", "account": "a", "at": "2026-01-01T00:00:00Z"}`)
 	s.await("billing claimed", 1)
-	s = s.then(bills[renamed]("Changed"), accepting)
+	s = s.then(b.accepted(bills[renamed]("Changed")))
 	b.insert(`{}`, `{"id": "v2", "account": "a", "seq": 2}`)
 	s.await("billing claimed", 1)
 	b.exec(`DELETE FROM ` + b.db.Schema + `.report`)
@@ -114,9 +125,7 @@ func TestContract_ATypeWhoseMoveWasAcceptedIsAckedByItsFormerConsumer(t *testing
 	before := []wiring{billsOrders, bills[OrderPaid]("OrderPaid")}
 	s := b.deploy(before...)
 	require.Equal(t, "claimed", s.outcomeOf(`{"name": "OrderPaid"}`, sale))
-	s = s.then(billsOrders, reads[OrderPaid]("thanking"), func(s *oncebox.Service[pgx.Tx]) {
-		s.Configure(func(c *oncebox.Settings) { c.KeysMayChange = true })
-	})
+	s = s.then(b.accepted(billsOrders, reads[OrderPaid]("thanking")))
 	require.Equal(t, "ignored", s.outcomeOf(`{"name": "OrderPaid"}`, `{"order_id": "o2", "cents": 1}`), "a rollback would run a kept copy")
 }
 
@@ -299,7 +308,7 @@ func TestContract_AWaitingPaymentSurvivesAnyChangeOfItsFingerprint(t *testing.T)
 	send(s, "orders", OrderPlaced{"o1", 1})
 	s.await("billing failed", 2)
 	require.ErrorContains(t, b.refusalOf(pays(nil, nil)), "can't compute the former")
-	s = s.then(pays(nil, nil), accepting)
+	s = s.then(b.accepted(pays(nil, nil)))
 	b.until("it has ended", func() bool { return s.count("billing claimed")+s.count("billing dead") > 0 })
 	require.Equal(t, []string{"placed o1 1"}, b.book())
 }

@@ -1,6 +1,7 @@
 package service_test
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"github.com/oncebox/oncebox/broker/pubsub"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/refusal"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 )
@@ -114,7 +116,8 @@ func TestRun_RefusesADeploymentThatWouldForgetItsClaims(t *testing.T) {
 	}
 	rekeyed := b.shop()
 	oncebox.Handle(rekeyed.Service, "billing", "orders", nothing[OrderPlaced])
-	require.ErrorContains(t, rekeyed.Run(t.Context()), `the key of "OrderPlaced" was "order_id", and now is "number"`)
+	otherKey := rekeyed.Run(t.Context())
+	require.ErrorContains(t, otherKey, `the key of "OrderPlaced" was "order_id", and now is "number"`)
 
 	described := renamed()
 	oncebox.Describe(described.Service, oncebox.Type[Order]{Name: "OrderPlaced"})
@@ -126,7 +129,7 @@ func TestRun_RefusesADeploymentThatWouldForgetItsClaims(t *testing.T) {
 
 	accepted := b.shop()
 	oncebox.Handle(accepted.Service, "billing", "orders", nothing[OrderPlaced])
-	accepted.Configure(func(c *oncebox.Settings) { c.KeysMayChange = true })
+	accepted.Configure(func(c *oncebox.Settings) { c.Accept = refusal.Names(otherKey) })
 	accepted.start()
 	b.insert(`{}`, `{"number": "1"}`)
 	accepted.await("billing claimed", 1)
@@ -179,11 +182,12 @@ var (
 func TestEvents_RefuseADeploymentThatWouldForgetItsClaims(t *testing.T) {
 	for name, changed := range map[string]struct {
 		group, toGroup bool
-		key            consumer.Keyer
+		key, toKey     consumer.Keyer
 		to             oncebox.Type[OrderPlaced]
 		names          func(any) string
 		refusal        string
 	}{
+		"PathsOfKey":      {key: consumer.JSONFields("order_id"), toKey: consumer.JSONFields("order_id", "cents"), refusal: "Configure the Key that it had"},
 		"Tenant":          {to: ofAcme, refusal: "within a Tenant. Earlier messages would be handled again"},
 		"TenantOfGroup":   {group: true, toGroup: true, to: ofAcme, refusal: "was that of its type, and now is that of its type within a Tenant"},
 		"TenantAndGroup":  {toGroup: true, to: ofAcme, refusal: "within a Tenant"},
@@ -194,30 +198,32 @@ func TestEvents_RefuseADeploymentThatWouldForgetItsClaims(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := setup(t)
-			deploy := func(change, mayChange bool) *shop[pgx.Tx] {
+			deploy := func(change bool, accepted ...string) *shop[pgx.Tx] {
 				group, names, as := changed.group, cqrs.JSONMarshaler{}, oncebox.Type[OrderPlaced]{Name: "order.placed"}
+				key := changed.key
 				if change {
+					key = cmp.Or(changed.toKey, key)
 					group, names.GenerateName, as = changed.toGroup, changed.names, changed.to
 				}
 				sh, publish := b.processing(group, names, onPlaced)
 				oncebox.Describe(sh.Service, as)
-				sh.Configure(func(c *oncebox.Settings) { c.Key, c.KeysMayChange = changed.key, mayChange })
+				sh.Configure(func(c *oncebox.Settings) { c.Key, c.Accept = key, accepted })
 				sh.start()
 				publish(OrderPlaced{"o1", 1})
-				if mayChange {
+				if len(accepted) > 0 {
 					publish(OrderPlaced{"o2", 1})
 				}
 				return sh
 			}
-			hasRun(deploy(false, false))
-			refused := deploy(true, false)
+			hasRun(deploy(false))
+			refused := deploy(true)
 			b.until("it is refused, or handled again", func() bool { return strings.Contains(b.log.String(), changed.refusal) || len(b.book()) > 1 })
 			require.NoError(t, refused.stop())
-			back := deploy(false, false)
+			back := deploy(false)
 			back.await("billing duplicate", 1)
 			require.NoError(t, back.stop())
 			require.Equal(t, []string{"placed o1"}, b.book())
-			deploy(true, true)
+			deploy(true, refusal.NamesIn(b.log.String())...)
 			b.until("it is accepted", func() bool { return slices.Contains(b.book(), "placed o2") })
 		})
 	}

@@ -92,7 +92,7 @@ func TestDeliver_IsWarnedWhenItReturnsFromAServiceWithOtherKeys(t *testing.T) {
 		t.Run(says, func(t *testing.T) {
 			b := setup(t)
 			b.delivers(former, false, "o1")
-			s := b.deploy(billsOrders, keyed(key), accepting)
+			s := b.deploy(b.accepted(billsOrders, keyed(key)))
 			s = s.then(billsOrders, bills[OrderPaid]("OrderPaid"), keyed(key)) // the loop is history
 			require.NoError(t, s.stop())
 			require.Contains(t, b.delivers(former, false, "o2"), says)
@@ -101,15 +101,15 @@ func TestDeliver_IsWarnedWhenItReturnsFromAServiceWithOtherKeys(t *testing.T) {
 	}
 }
 
-func TestDeliver_WithAKeyFunctionOnlyWarnsAService(t *testing.T) {
+func TestDeliver_WithAKeyFunctionBindsAServiceUntilItAccepts(t *testing.T) {
 	b := setup(t)
 	b.delivers(consumer.Config{Key: consumer.KeyOf(func(payload []byte, _ map[string]string) (string, error) {
 		var o OrderPlaced
 		err := json.Unmarshal(payload, &o)
 		return o.OrderID, err
 	})}, false, "o1")
-	s := b.deploy(billsOrders, keyed(consumer.JSONFields("order_id")))
-	require.Contains(t, b.log.String(), "its key was KeyOf(func)")
+	require.ErrorContains(t, b.refusalOf(billsOrders, keyed(consumer.JSONFields("order_id"))), "its key was KeyOf(func)")
+	s := b.deploy(b.accepted(billsOrders, keyed(consumer.JSONFields("order_id"))))
 	send(s, "orders", OrderPlaced{"o1", 1})
 	s.await("billing duplicate", 1)
 }

@@ -25,7 +25,6 @@ type consumerView struct {
 	State       string           `json:"state,omitempty"`
 	Topics      []string         `json:"topics"`
 	Types       []string         `json:"types"`
-	Reading     string           `json:"reading,omitempty"`
 	SeenAt      cli.Instant      `json:"seen_at"`
 	PausedAt    cli.Instant      `json:"paused_at"`
 	RetiredAt   cli.Instant      `json:"retired_at"`
@@ -62,7 +61,7 @@ func Command() *cobra.Command {
 			"Postgres streams. See also `oncebox jobs` and `oncebox saga list`.\n\n" +
 			"A consumer is running, paused, stopped, retired, or silent: no sign of life for 5 minutes. A service\n" +
 			"gives one every minute. A consumer on a router of your own may give one only with a message, and has\n" +
-			"no deployments. READING is lenient if a consumer acks the types that it has no handler for.\n\n" +
+			"no deployments.\n\n" +
 			"A service asks the broker where each consumer stands: every 15 seconds, or once a minute while\n" +
 			"nothing is unread. Without a process, UNREAD is unknown.\n\n" +
 			"A group is former if its consumer has another Group now.",
@@ -106,7 +105,7 @@ func viewsOf(c *census.Census) []consumerView {
 func viewOf(c *census.Consumer, now time.Time) consumerView {
 	view := consumerView{
 		Consumer: c.Name, State: c.State(now), SeenAt: cli.Instant(c.Seen()), Letters: c.Letters, Deferred: c.Deferred,
-		Reading: string(c.Contract.Reading), Deployments: []deploymentView{}, Groups: groupViews(c.Groups, now), PausedAt: cli.Instant(c.PausedAt),
+		Deployments: []deploymentView{}, Groups: groupViews(c.Groups, now), PausedAt: cli.Instant(c.PausedAt),
 		Position: positionOf(c.Standing, now),
 	}
 	if view.State == census.Retired {
@@ -159,7 +158,7 @@ func ago(now time.Time, at cli.Instant) cli.Age {
 }
 
 func consumerTable(views []consumerView, now time.Time) cli.Table {
-	rows := cli.Table{{"CONSUMER", "STATE", "SEEN AGO", "TOPIC", "DEPLOYMENTS", "READING", "LETTERS", "DEFERRED", "TYPES"}}
+	rows := cli.Table{{"CONSUMER", "STATE", "SEEN AGO", "TOPIC", "DEPLOYMENTS", "LETTERS", "DEFERRED", "TYPES"}}
 	for _, one := range views {
 		if one.Consumer == "" {
 			continue
@@ -170,7 +169,7 @@ func consumerTable(views []consumerView, now time.Time) cli.Table {
 			deployments = fmt.Sprintf("%d of %d up", len(up), len(one.Deployments))
 		}
 		rows = append(rows, []any{
-			one.Consumer, one.State, ago(now, one.SeenAt), cell(one.Topics), deployments, cli.OrDash(one.Reading), capped(one.Letters), capped(one.Deferred), cell(one.Types),
+			one.Consumer, one.State, ago(now, one.SeenAt), cell(one.Topics), deployments, capped(one.Letters), capped(one.Deferred), cell(one.Types),
 		})
 	}
 	return rows

@@ -65,7 +65,7 @@ func (o OthersView) parts() (parts []any) {
 		for _, one := range o.Readers {
 			rows = append(rows, []any{one.Consumer, one.Topic, one.Done, one.New, one.Unknown})
 		}
-		parts = append(parts, rows, "The table is for consumers of another topic named by --to, and for those in docs/upgrading.md#rollback. The others ack these messages without running.",
+		parts = append(parts, rows, "The table is for consumers of another topic named by --to. The others ack these messages without running.",
 			"If the letter's consumer was renamed, no consumer runs them: redrive with --to instead.",
 			"This assumes the same keys as the consumer that dead-lettered them. A consumer with other keys may handle them as new.")
 	}

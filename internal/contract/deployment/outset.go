@@ -55,7 +55,7 @@ type outset struct {
 	Decided time.Time `json:"decided"`
 	// Lineage is nil unless it is a rebuild.
 	Lineage *rebuild.Lineage `json:"lineage,omitempty"`
-	// Sender is as in [rebuild.Lineage]. It is kept here, since release d158059e would drop it from the record of the lifecycle.
+	// Sender is as in [rebuild.Lineage].
 	Sender string `json:"sender,omitempty"`
 }
 
@@ -85,7 +85,7 @@ func (r *Deployment) begin(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout+servicestate.ObeyedWithin)
 	defer cancel()
 	all, now, err := r.settleOutsets(ctx)
-	if err != nil || r.Store.Lifecycle == nil || all.unkept != nil {
+	if err != nil || r.Store.Lifecycle == nil {
 		return err
 	}
 	state, err := servicestate.ChangeLifecycle(ctx, r.Store, func(s servicestate.Lifecycle) { r.enterRebuilds(s, all, now) })
@@ -157,8 +157,6 @@ func (r *Deployment) decideOutset(ctx context.Context, all contracts, d *Consume
 		return nil
 	case log == nil:
 		return errNoLog
-	case all.unkept != nil:
-		return fmt.Errorf("can't be stored: %w", all.unkept)
 	case asked.Rebuilds != "" && hasRun && (stored == nil || stored.Lineage == nil || stored.Lineage.Earlier[0] != asked.Rebuilds):
 		return errors.New("this consumer has run before, and would skip the messages that it has claims for: give the rebuild a new name")
 	case hasRun && (stored == nil || !stored.isIn(d.Terms) || !asked.StartAt.IsZero() && !asked.StartAt.Equal(stored.From)):

@@ -171,7 +171,7 @@ func (r *Deployment) look(ctx context.Context, st *roles.Store, why occasion, re
 			}
 			continue
 		}
-		if one.sight(facts, asked, why, isRead && read.all.unkept != nil); err != nil {
+		if one.sight(facts, asked, why); err != nil {
 			one.Logger.DebugContext(ctx, "service can't find out where a consumer stands", "consumer", one.Name, "error", err)
 		}
 		if !isRead || isLate && why != running { // the others would fare no better
@@ -191,9 +191,6 @@ func (r *Deployment) noteFailure(ctx context.Context, st *roles.Store, c *Consum
 
 // lookAt asks the broker about one consumer, stores its fact, and adds that to facts. all were read at the time now.
 func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, c *Consumer, all contracts, now time.Time, facts servicestate.Standings) error {
-	if all.unkept != nil {
-		return all.unkept
-	}
 	fact, revision, err := servicestate.StandingOf(c.Name).Find(all.records)
 	if err != nil {
 		return err

@@ -48,9 +48,11 @@ func (r *Deployment) planRebuild(ctx context.Context, all contracts, d *Consumer
 		return mistake.Within("database", err)
 	}
 	if last := earlier.Last(); last != nil && !findsClaims(last.Terms, d.Terms) {
-		if !d.KeysMayChange && !d.Outset.Republish {
-			return fmt.Errorf("its keys or the names of its types are not those of %s, so it can't tell whose events were published. To accept that, "+
-				"Configure KeysMayChange: it then publishes for all messages from now on, even if the other does too", mistake.Consumer(name))
+		danger := fmt.Errorf("its keys or the names of its types are not those of %s, so it can't tell whose events were published. "+
+			"It would publish for all messages from now on, even if the other does too", mistake.Consumer(name))
+		change := contract.Change{"rebuild", name, fmt.Sprintf("%q %q", last.Keys, d.Terms.Keys)}
+		if err := d.consent().Refusal(change, danger); err != nil && !d.Outset.Republish {
+			return err
 		}
 		made.Lineage.Before = made.Decided
 		if r.replay.isOpen { // the earlier one has published only up to the backup
@@ -214,9 +216,10 @@ func (all contracts) endOf(names []string, now time.Time) (end time.Time) {
 func (r *Deployment) refuseReplaced(s servicestate.Lifecycle, all contracts) (err error) {
 	for _, one := range r.Consumers {
 		for name, later := range s.Rebuilds {
-			if later.Replaced && slices.Contains(later.Earlier, one.Name) && !all.of(one.Name).Retired.IsZero() && !one.KeysMayChange {
-				err = errors.Join(err, fmt.Errorf("%s: was replaced by its rebuild %q, and would publish that one's events again: give it a new name, and "+
-					"Configure Rebuilds: %[2]q; to accept that, Configure KeysMayChange", mistake.Consumer(one.Name), name))
+			if later.Replaced && slices.Contains(later.Earlier, one.Name) && !all.of(one.Name).Retired.IsZero() {
+				danger := fmt.Errorf("%s: was replaced by its rebuild %q, and would publish that one's events again: give it a new name, and "+
+					"Configure Rebuilds: %[2]q", mistake.Consumer(one.Name), name)
+				err = errors.Join(err, one.consent().Refusal(contract.Change{"return", name}, danger))
 			}
 		}
 	}

@@ -65,7 +65,7 @@ func (r *Deployment) amend(ctx context.Context, timeout time.Duration, change fu
 	defer cancel()
 	for len(r.Consumers) > 0 {
 		all, now, err := r.readAt(ctx, r.Apart, false)
-		if err == nil && all.unkept == nil {
+		if err == nil {
 			err = change(ctx, all, now)
 		}
 		if err == nil {
@@ -104,11 +104,12 @@ func (r *Deployment) renew(ctx context.Context, all contracts, now time.Time) er
 		if !c.IsSigned() { // as after a restore
 			c.Reading = w.began
 		}
+		c.RulesAccepted = w.began != contract.Strict // a restore loses that, and so does a process of v0.7.0
 		for _, topic := range c.Renew(w.Terms, now) {
 			w.Logger.WarnContext(ctx, "the consumer's last deployment on another topic has ended: what is left there is not handled", "consumer", w.Name, "topic", topic)
 		}
 		own := &c.Deployments[c.Find(w.Terms)]
-		if !own.Pauses { // release e0af4f26 has saved it, or a restore has lost it
+		if !own.Pauses { // a restore has lost it
 			sagas := w.sagas(servicestate.SagaLinks{}, now)
 			own.Pauses, own.Backlog, own.Commands, own.Answers = r.follows, w.backlog, sagas.Commands, sagas.Answers
 		}

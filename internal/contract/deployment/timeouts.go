@@ -37,16 +37,15 @@ type sighting struct {
 	// fact is that of the latest look that has worked. askedAt is when the latest of all began, and fresh when one for a timeout did.
 	fact           servicestate.Standing
 	askedAt, fresh time.Time
-	// failing is since when looks fail, or zero. unkept means that the store keeps no facts.
+	// failing is since when looks fail, or zero.
 	failing time.Time
-	unkept  bool
 }
 
 // sight notes the result of a look, which has failed unless facts has the consumer.
-func (c *Consumer) sight(facts servicestate.Standings, asked time.Time, why occasion, unkept bool) {
+func (c *Consumer) sight(facts servicestate.Standings, asked time.Time, why occasion) {
 	now := c.sighting()
 	fact, worked := facts[c.Name]
-	switch now.askedAt, now.unkept = asked, unkept; {
+	switch now.askedAt = asked; {
 	case worked && why == forTimeout:
 		now.fact, now.failing, now.fresh = fact, time.Time{}, asked
 	case worked:
@@ -83,7 +82,7 @@ func (r *Deployment) HasFinished(ctx context.Context, c *Consumer, wait handle.W
 	if c.Rewinding.IsClosed() {
 		return false, true
 	}
-	if r.Broker.Log == nil && c.Intake == nil || last.unkept {
+	if r.Broker.Log == nil && c.Intake == nil {
 		return false, c.Gate.IsCatchingUp() || time.Now().Before(c.caughtUp)
 	}
 	if finished, _ = last.fact.HasFinished(wait.Began, wait.Deadline); finished {
@@ -156,7 +155,7 @@ type hold struct {
 // Hold notes that a timeout waits for a consumer of this store, and tells operators if that lasts.
 func (r *Deployment) Hold(ctx context.Context, consumer string, wait handle.Wait, cause servicestate.HoldCause) {
 	told := r.holds.note(consumer, wait, cause)
-	if told.Count == 0 || r.Store.Contracts == nil {
+	if told.Count == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, noticeWithin)

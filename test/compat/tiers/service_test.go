@@ -77,7 +77,7 @@ func TestService_WithoutADeferralReaderStrandsNoDeferredMessage(t *testing.T) {
 	}{
 		"NoDefer":      {"orders", func(s *oncebox.Settings) { s.NoDefer = true }, ""},
 		"Observe":      {"orders", func(s *oncebox.Settings) { s.Mode = dedup.Observe }, "Observe would not retry"},
-		"AnotherTopic": {"sales", func(s *oncebox.Settings) { s.KeysMayChange = true }, "would never be retried"},
+		"AnotherTopic": {"sales", func(*oncebox.Settings) {}, "would never be retried"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

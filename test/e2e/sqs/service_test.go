@@ -27,6 +27,7 @@ import (
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
+	"github.com/oncebox/oncebox/internal/testing/refusal"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/kit/brokers/sqstest"
@@ -169,8 +170,9 @@ func TestService_TwoConsumersOfOneQueueAreRefused(t *testing.T) {
 	for _, topic := range []string{b.queue.Name, b.queue.URL} {
 		require.ErrorContains(t, b.shopOn(db, sqs.Broker{}).reading("shipping", topic).start(), harm, "in another deployment")
 	}
+	accepted := refusal.Names(b.shopOn(db, sqs.Broker{}).reading("shipping", b.queue.Name).start())
 	successor := b.shopOn(db, sqs.Broker{}).reading("shipping", b.queue.Name)
-	successor.Configure(func(c *oncebox.Settings) { c.KeysMayChange = true })
+	successor.Configure(func(c *oncebox.Settings) { c.Accept = accepted })
 	require.NoError(t, successor.start())
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/sqs"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
+	"github.com/oncebox/oncebox/internal/testing/refusal"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/test/kit/brokers"
 	"github.com/oncebox/oncebox/test/kit/brokers/lambdatest"
@@ -73,8 +74,9 @@ func TestService_KeepsATypeThatOnlyTheQueuesFormerConsumerHandles(t *testing.T) 
 	_, err := lambda.NewHandler(sqs.Lambda(former.Service, sqs.LambdaConfig{})).Invoke(t.Context(), []byte(`{"Records": []}`))
 	require.NoError(t, err)
 
+	accepted := refusal.Names(b.shopOn(db, sqs.Broker{}).reading("billing", b.queue.Name).start())
 	s := b.shopOn(db, sqs.Broker{}).reading("billing", b.queue.Name)
-	s.Configure(func(c *oncebox.Settings) { c.KeysMayChange = true })
+	s.Configure(func(c *oncebox.Settings) { c.Accept = accepted })
 	require.NoError(t, s.start())
 	b.produce(brokers.Message{Payload: []byte(order("o1")), Headers: map[string]string{"name": "OrderShipped"}})
 	b.untilEmpty()

@@ -30,11 +30,6 @@ func runAgainst(ctx context.Context, commit string, args []string) (err error) {
 			return err
 		}
 	}
-	if command(ctx, "git", "-C", tree, "grep", "--quiet", "func SortForRedrive", "internal/triage") != nil {
-		if err := os.Remove(filepath.Join(tree, "test/random/histories/sorting.go")); err != nil {
-			return err
-		}
-	}
 	if err := os.Remove(filepath.Join(tree, "test/random/histories/sqs.go")); err != nil {
 		return err
 	}

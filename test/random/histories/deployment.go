@@ -128,6 +128,8 @@ type program struct {
 	*deployment
 	life    *life
 	service *service
+	// accepted are the names that refusals have printed.
+	accepted []string
 }
 
 func (p program) build() {
@@ -150,7 +152,7 @@ func (p program) build() {
 func (p program) configure(c *oncebox.Settings) {
 	c.MaxAttempts, c.NackDelay, c.Defer.PollEvery, c.Defer.Concurrency = 4, 20*time.Millisecond, 200*time.Millisecond, 2
 	c.Retention = 1000 * day // longer than any story
-	c.NoDefer, c.KeysMayChange = p.Has("no-defer"), p.Has("keys-may-change")
+	c.NoDefer, c.Accept = p.Has("no-defer"), p.accepted
 	if p.Has("hold") {
 		c.Defer.OnDead = consumer.HoldKey
 	}
@@ -195,7 +197,7 @@ func handle[T any](p program, kind string) {
 	for name, reads := range map[string]string{"neighbour": topic, "stranger": "risks"} {
 		if kind == frozen && p.Has(name) {
 			oncebox.Handle(p.service, name, reads, func(context.Context, pgx.Tx, T) error { return nil })
-			p.service.Configure(func(c *oncebox.Settings) { c.KeysMayChange = p.Has("keys-may-change") }, name)
+			p.service.Configure(func(c *oncebox.Settings) { c.Accept = p.accepted }, name)
 		}
 	}
 	switch {

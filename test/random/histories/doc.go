@@ -19,14 +19,14 @@
 //
 //	make histories ARGS='-histories 2000'
 //	make histories ARGS='-replay "start A hold; send m1 broken; send m2; read A; finish"'
-//	make histories ARGS='-against a31056e4'
+//	make histories ARGS='-against HEAD~1'
 //
 // With -sqs, FIFO queues carry the stream to its consumers (sqs.go). With -from or -alone it runs package upgrades instead.
 //
 // # What may happen
 //
 // Later messages may pass a letter that does not hold its key, and a kept message that holds none. After
-// KeysMayChange, an intent may run under each of its keys. Two more ways to pass a message are counted apart, if the service
+// an accepted change of keys, an intent may run under each of its keys. Two more ways to pass a message are counted apart, if the service
 // has warned of them: deployments with different ordering keys, and the rollout of a type that has a Tenant.
 //
 // # What is left out
@@ -36,6 +36,5 @@
 //
 // # Adding to it
 //
-// A trait of a deployment, a spelling or a verb is one entry in the table of its file. Use only the API of a31056e4, so
-// that -against keeps working. sorting.go and sqs.go are the exceptions, and are left out there.
+// A trait of a deployment, a spelling or a verb is one entry in the table of its file. -against leaves out sqs.go.
 package main

@@ -10,8 +10,8 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/store/postgres"
 )
 
 const who, why = "operator", "the story says so"
@@ -19,14 +19,16 @@ const who, why = "operator", "the story says so"
 // letters returns the dead letters in the order of `oncebox dead redrive`.
 func (l *life) letters(ctx context.Context) ([]store.StoredLetter, error) {
 	all, err := l.operator.ListLetters(ctx, store.LetterQuery{}, 1000)
-	if slices.Reverse(all); err == nil && len(all) > 1 && sortLetters != nil {
-		err = sortLetters(ctx, l.operator, all)
+	if slices.Reverse(all); err != nil || len(all) < 2 {
+		return all, err
+	}
+	forecasts, err := l.operator.Forecast(ctx, all)
+	triage.SortForRedrive(forecasts)
+	for i, forecast := range forecasts {
+		all[i] = forecast.Letter
 	}
 	return all, err
 }
-
-// sortLetters is nil in a release that redrives letters by their last failure.
-var sortLetters func(context.Context, *postgres.Store, []store.StoredLetter) error
 
 func orderFor(letter store.StoredLetter) store.LetterOrder {
 	return store.LetterOrder{Letter: letter.ID, Who: who, Why: why}

@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/broker/sqlqueue"
+	"github.com/oncebox/oncebox/internal/testing/refusal"
 	"github.com/oncebox/oncebox/shards"
 	"github.com/oncebox/oncebox/store/postgres"
 )
@@ -24,13 +25,23 @@ type process struct {
 	stop func() error
 }
 
-// launch returns once the deployment runs, or with the error by which Run refuses it.
+// launch returns once the deployment runs, or with the error by which Run refuses it. With "keys-may-change", it accepts
+// the changes that Run names.
 func (l *life) launch(ctx context.Context, d *deployment) (*process, error) {
+	p, err := l.launchAccepting(ctx, d, nil)
+	if names := refusal.Names(err); len(names) > 0 && d.Has("keys-may-change") {
+		return l.launchAccepting(ctx, d, names)
+	}
+	return p, err
+}
+
+// launchAccepting starts a deployment once, with these names in its setting Accept.
+func (l *life) launchAccepting(ctx context.Context, d *deployment, accepted []string) (*process, error) {
 	stream := sqlqueue.Broker{}
 	if d.Has("buffer") {
 		stream.Subscriber.Buffer = 100
 	}
-	p := &process{program: program{deployment: d, life: l}, gate: &gate{stream: stream, group: d.consumer()}}
+	p := &process{program: program{deployment: d, life: l, accepted: accepted}, gate: &gate{stream: stream, group: d.consumer()}}
 	if l.carrier != nil {
 		p.gate.stream = l.carrier
 	}

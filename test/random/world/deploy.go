@@ -25,8 +25,10 @@ type program struct {
 	restored    bool
 	// The steps of a rebuild: billing-2 is added, billing is removed, and billing is retired.
 	rebuilt, replaced, retired bool
-	// keysMayChange lasts until the deployments with the former keys count as ended.
+	// keysMayChange means that the team accepts what a start is refused for. That lasts until the deployments with the former
+	// keys count as ended. Nobody removes the names from accepted.
 	keysMayChange bool
+	accepted      []string
 }
 
 func (p program) configure(c *oncebox.Settings, r reader, database int) {
@@ -46,7 +48,7 @@ func (p program) configure(c *oncebox.Settings, r reader, database int) {
 	if options.Has("batch") {
 		c.Batch = 10
 	}
-	c.StartNow, c.KeysMayChange = r.name == "mailer", p.keysMayChange
+	c.StartNow, c.Accept = r.name == "mailer", p.accepted
 	if c.StartNow && p.restored {
 		c.StartNow, c.StartAt = false, p.mailerSince
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer/loop"
 	"github.com/oncebox/oncebox/internal/bell"
+	"github.com/oncebox/oncebox/internal/testing/refusal"
 	"github.com/oncebox/oncebox/store/memory"
 	"github.com/oncebox/oncebox/test/random/world/site"
 )
@@ -61,8 +62,20 @@ func (w *world) launch(db *database) {
 	}
 }
 
-// tryLaunch returns once a new process has started, or has been refused.
-func (w *world) tryLaunch(db *database) (refusal error) {
+// tryLaunch returns once a new process has started, or has been refused for a change that the team does not accept.
+func (w *world) tryLaunch(db *database) error {
+	for {
+		err := w.launchOnce(db)
+		names := slices.DeleteFunc(refusal.Names(err), func(name string) bool { return slices.Contains(w.program.accepted, name) })
+		if len(names) == 0 || !w.program.keysMayChange {
+			return err
+		}
+		w.program.accepted = slices.Concat(w.program.accepted, names)
+	}
+}
+
+// launchOnce returns once a new process has started, or with its refusal.
+func (w *world) launchOnce(db *database) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{link: w.site.Link(db.number), program: w.program, cancel: cancel, started: make(chan struct{}), ended: make(chan struct{})}
 	p.doors, db.processes = make(map[string]http.Handler), append(db.processes, p)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/internal/testing/await"
+	"github.com/oncebox/oncebox/internal/testing/refusal"
 )
 
 const ignored = "only for a new consumer"
@@ -49,7 +50,11 @@ func TestStart_AConsumerOrGroupThatExistsSkipsNothing(t *testing.T) {
 		b.handlesFrom("former", 1)
 		p.stop()
 		b.send(10)
-		heir := role{Name: "heir", startAt: b.moment(), edit: func(c *oncebox.Settings) { c.Group, c.KeysMayChange = b.groupOf("former"), true }}
+		var accepted []string
+		heir := role{Name: "heir", startAt: b.moment(), edit: func(c *oncebox.Settings) { c.Group, c.Accept = b.groupOf("former"), accepted }}
+		refused := b.launch(role{Name: billing, startNow: true}, heir)
+		b.until("the rename is refused", refused.hasEnded)
+		accepted = refusal.Names(refused.end())
 		b.start(role{Name: billing, startNow: true}, heir).says("it has run before").says("the group has a position")
 		b.handlesFrom(billing, 1)
 		b.handlesFrom("heir", 5)
