@@ -51,7 +51,9 @@ func TestContract_IsSignedBeforeTheFirstMessage(t *testing.T) {
 	}
 	b := setup(t)
 	s := b.deploy(bills[byTime]("Changed"))
-	require.ErrorContains(t, b.refusalOf(b.accepted(bills[byNumber]("Changed"))), `once:"version=Changed2"`)
+	refused := b.refusalOf(bills[byNumber]("Changed"))
+	require.ErrorContains(t, refused, `once:"version=Changed2"`)
+	require.Empty(t, refusal.Names(refused), "no program can accept that")
 	b.insert(`{}`, `{"id": "v1", "account": "a", "at": "2026-01-01T00:00:00Z"}`)
 	s.await("billing claimed", 1)
 	s = s.then(b.accepted(bills[renamed]("Changed")))
@@ -349,12 +351,8 @@ func TestContract_ADeferredMessageOutlivesItsHandler(t *testing.T) {
 	require.Equal(t, []string{"{c1 a}", "{f2 a}", "{c3 a}"}, b.book())
 }
 
-func TestContract_ReportsStandInWithoutItsTable(t *testing.T) {
+func TestContract_AServiceDoesNotStartWithoutItsTable(t *testing.T) {
 	b := setup(t)
 	b.exec(`DROP TABLE ` + b.db.Schema + `.consumer_contract`)
-	s := b.deploy(billsOrders)
-	send(s, "orders", OrderPlaced{"o1", 1})
-	hasRun(s)
-	require.Contains(t, b.log.String(), "no contracts are stored")
-	require.ErrorContains(t, b.refusalOf(bills[credit]("OrderPlaced")), `the key of "OrderPlaced" was`)
+	require.ErrorContains(t, b.refusalOf(billsOrders), "oncebox migrate up")
 }
