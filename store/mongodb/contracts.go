@@ -18,42 +18,16 @@ type contractDoc struct {
 	Terms    []byte `bson:"terms"`
 }
 
+var isContract = m{"terms": exists}
+
 // Contracts returns the contract of every consumer; see [store.Contracts].
 func (s *Store) Contracts(ctx context.Context) (all []store.Contract, err error) {
 	err = s.do(ctx, "list contracts", func(ctx context.Context) error {
-		docs, err := s.contracts(ctx)
+		docs, err := findAll[contractDoc](ctx, s.c.meta, isContract, sorted("_id"))
 		all = rules.Mapped(docs, func(one contractDoc) store.Contract { return store.Contract(one) })
 		return err
 	})
 	return all, err
-}
-
-// lenientTerms say that a consumer keeps the rules of release a31056e4.
-const lenientTerms = `{"reading":"lenient"}`
-
-// contracts reads the contracts. If there is none and the database has come from release a31056e4, as its default locking
-// shows, it first notes that the registered consumers and sagas are lenient.
-func (s *Store) contracts(ctx context.Context) ([]contractDoc, error) {
-	read := func() ([]contractDoc, error) {
-		return findAll[contractDoc](ctx, s.c.meta, m{"terms": exists}, sorted("_id"))
-	}
-	if docs, err := read(); err != nil || len(docs) > 0 {
-		return docs, err
-	}
-	if locking, err := s.lockingOfDatabase(ctx); err != nil || locking != LockAsked {
-		return nil, err
-	}
-	registered, err := s.consumers(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, one := range registered {
-		_, err := s.c.meta.UpdateOne(ctx, m{"_id": contractID(one.Name)}, m{"$setOnInsert": contractDoc{one.Name, 1, []byte(lenientTerms)}}, upsert())
-		if err != nil && !hasCode(err, codeDuplicateKey) && !isDenied(err) { // a reader leaves it to the services
-			return nil, err
-		}
-	}
-	return read()
 }
 
 func contractID(consumer string) string { return "contract " + consumer }
@@ -102,9 +76,6 @@ var errOutdated = errors.New("the contract has another revision")
 func (s *Store) saveContract(ctx context.Context, contract store.Contract, within func(save func(context.Context) error) error) error {
 	if err := contract.Validate(); err != nil {
 		return fmt.Errorf("save contract: %w", err)
-	}
-	if err := s.do(ctx, "save contract", s.settleLocking); err != nil {
-		return err
 	}
 	outdated := false
 	err := within(func(ctx context.Context) error {

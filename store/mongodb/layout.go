@@ -89,7 +89,7 @@ type layoutDoc struct {
 	Version int `bson:"version"`
 	// Origin identifies the outbox to sinks.
 	Origin string `bson:"origin"`
-	// Locking is the default of [Config]. It is empty until settleLocking has seen the database of an earlier release.
+	// Locking tells where the database has come from; see marks.go. Processes of v0.7.0 take it as the default of [Config].
 	Locking Locking `bson:"locking"`
 }
 

@@ -14,9 +14,9 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Prepare creates those of the store's collections and indexes that are missing, and checks that the servers can keep the
-// promises. It is safe to call from many processes at once. The user needs the role readWrite on the database. On a sharded
-// cluster, see [Store.Shard].
+// Prepare creates those of the store's collections and indexes that are missing, upgrades a database of an earlier release,
+// and checks that the servers can keep the promises. It is safe to call from many processes at once.
+// The user needs the role readWrite on the database. On a sharded cluster, see [Store.Shard].
 func (s *Store) Prepare(ctx context.Context) error {
 	found, err := s.vetServer(ctx)
 	switch {
@@ -34,17 +34,20 @@ func (s *Store) prepare(ctx context.Context) error {
 	if err != nil || layout != nil && layout.Version > layoutVersion { // Check refuses that
 		return err
 	}
-	if err := s.settleLocking(ctx); err != nil {
-		return err
-	}
 	missing, err := s.missingCollections(ctx)
 	if err != nil {
 		return err
 	}
+	if layout != nil {
+		if err := s.markConsumers(ctx, *layout, missing); err != nil {
+			return fmt.Errorf("mark consumers: %w", err)
+		}
+	}
 	if err := s.create(ctx, missing, layout == nil); err != nil {
 		return err
 	}
-	if lost := s.required(missing); layout != nil && len(lost) > 0 {
+	lost := slices.DeleteFunc(missing, func(name string) bool { return name == s.c.stale.Name() }) // it has only counts
+	if layout != nil && len(lost) > 0 {
 		s.config.Logger.WarnContext(ctx, "collections were missing, and are now empty", "collections", strings.Join(lost, ", "),
 			"risk", "a message whose claim or record was lost is handled again", "next", "restore their documents, or distrust the claims as after a restore")
 	}
@@ -66,7 +69,7 @@ func (s *Store) create(ctx context.Context, missing []string, fresh bool) error 
 		case err == nil && slices.Contains(missing, one.Name()):
 			err = s.db.CreateCollection(ctx, one.Name())
 		}
-		optional := !fresh && isDenied(err) && !slices.Contains(s.required(missing), one.Name())
+		optional := !fresh && isDenied(err) && !slices.Contains(missing, one.Name())
 		if err != nil && !optional && !hasCode(err, codeNamespaceExists) {
 			return fmt.Errorf("create %s: %w", one.Name(), err)
 		}
@@ -93,11 +96,6 @@ func (s *Store) missingCollections(ctx context.Context) (missing []string, err e
 		}
 	}
 	return missing, err
-}
-
-// required leaves out the collection that an earlier release has not made, and that the store makes at its first use.
-func (s *Store) required(names []string) []string {
-	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == s.c.stale.Name() })
 }
 
 // missingIndexes goes by their keys, since an operator may have rebuilt one under another name.
@@ -132,8 +130,8 @@ func (s *Store) vetCollections(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if lost := s.required(missing); len(lost) > 0 {
-		return s.incomplete(strings.Join(lost, ", "))
+	if len(missing) > 0 {
+		return s.incomplete(strings.Join(missing, ", "))
 	}
 	count, err := s.c.buckets.CountDocuments(ctx, m{})
 	switch {
@@ -165,7 +163,7 @@ func (s *Store) vetIndexes(ctx context.Context) error {
 			names = append(names, one.Name())
 		}
 	}
-	if names = s.required(names); len(names) > 0 {
+	if len(names) > 0 {
 		return s.incomplete("indexes of " + strings.Join(names, ", "))
 	}
 	return nil

@@ -34,7 +34,7 @@ func TestPrepare_MakesWhatIsMissingAndCheckNamesIt(t *testing.T) {
 		require.NoError(t, errors.Join(b.Check(ctx, store.UseReader), b.Probe(ctx)))
 	}
 	require.NoError(t, b.db.Collection("oncebox_stale").Drop(ctx))
-	require.NoError(t, b.Check(ctx, store.UseReader), "an earlier release has not made it")
+	require.ErrorIs(t, b.Check(ctx, store.UseService), store.ErrNoTables)
 	repair()
 	require.Empty(t, logged.String())
 

@@ -31,12 +31,6 @@ func (d staleDoc) entity() store.StaleEntity {
 // NoteStale counts a stale message; see [store.Staleness]. Concurrent messages of an entity may count as one.
 func (s *Store) NoteStale(ctx context.Context, claim store.Claim) error {
 	return s.do(ctx, "note stale message", func(ctx context.Context) error {
-		if !s.indexedStale.Load() { // an earlier release may have prepared the database
-			if _, err := s.c.stale.Indexes().CreateOne(apart(ctx), staleIndex); err != nil {
-				return err
-			}
-			s.indexedStale.Store(true)
-		}
 		own := m{"_id": id(claim.Entity)}
 		applied, err := findOne[versionDoc](ctx, s.c.versions, own)
 		if applied == nil || applied.Version == nil || *applied.Version <= claim.Version {

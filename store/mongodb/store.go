@@ -44,8 +44,7 @@ type Config struct {
 	// TransactionLifetime is the servers' transactionLifetimeLimitSeconds, at least 4 s. A handler may take three quarters
 	// of it. Defaults to a minute, as the servers do.
 	TransactionLifetime time.Duration
-	// Locking says which ordering keys are locked. Defaults to [LockAll]. After an upgrade, see
-	// docs/upgrading.md#other-differences.
+	// Locking says which ordering keys are locked. Defaults to [LockAll]. Give all processes of a database the same setting.
 	Locking Locking
 	// Encryption encrypts the headers and payloads of messages and dead letters, sagas' data and answers. Package
 	// consumer/sealed has keys for it. Defaults to none.
@@ -86,8 +85,6 @@ type Store struct {
 	floor, latest clusterTime
 	guard         atomic.Pointer[guard] // nil unless the client has a [Guard]
 	probed        atomic.Bool           // the servers have passed probeTransactions
-	indexedStale  atomic.Bool
-	locking       atomic.Pointer[Locking] // nil until it is settled
 
 	registered sync.Map // of store.Consumer
 	usage      sync.Map // of *usage, by the consumer's name

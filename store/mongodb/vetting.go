@@ -79,6 +79,9 @@ func (s *Store) vet(ctx context.Context) error {
 				return err
 			}
 		}
+		if err := s.vetMarks(ctx, *layout); err != nil {
+			return err
+		}
 		return s.vetCollections(ctx)
 	})
 	if err == nil {

@@ -90,9 +90,6 @@ func (s *Store) start() (*work, error) {
 
 // open is start for a transaction that other processes end if this one dies. idle is 0 for no limit.
 func (s *Store) open(ctx context.Context, idle time.Duration) (*work, error) {
-	if err := s.settleLocking(ctx); err != nil {
-		return nil, err
-	}
 	w, err := s.start()
 	if err != nil {
 		return nil, err
