@@ -38,24 +38,18 @@
 //	                                            killed here: the new owner reads the numbers,
 //	                                            and does not send those messages again
 //
-// That partition is also the fence against a former owner that still runs. An owner follows three rules:
+// That partition is also the fence against a former owner that still runs. An owner follows two rules:
 //
 //  1. At the takeover it commits a marker to the partition. It then reads the committed records before the marker. That read waits for each
 //     transaction that is open there, and the owner aborts one of its own bucket by the transactional ID in the record's header.
 //  2. Before each commit, once its record of numbers is stored, it checks all between its last record and this one, committed or not. If
-//     another owner's marker is there, or numbers from an earlier release, it aborts and gives the bucket up. The other pages are sent again.
-//  3. After its marker, it raises the epoch of the transactional ID that earlier releases use for the bucket.
+//     another owner's marker is there, it aborts and gives the bucket up. The other pages are sent again.
 //
 // Take a former owner's record of numbers, and a later owner's marker. The partition puts them in an order. If the record is first, the
 // later owner waits for its transaction (1), and skips its messages if that commits. If the marker is first, the former owner sees it (2), and
 // never commits. A delay between the check and the commit does not matter, because the record's place is fixed by then. Usually the check needs
 // no request: if one offset lies between two records of one producer, that is the end of the first one's transaction. Compaction hides nothing
 // from these reads: it removes a marker only for a later one, and stops at the oldest open transaction.
-//
-// An owner of an earlier release writes a marker and reads as in (1), so it fences this one. It does not check, but has a producer for its
-// bucket alone, which (3) fences. What it commits between the marker and (3) lies behind the marker, so (2) finds it, and the bucket is taken over again.
-// If it connects its producer after (3), its marker is behind this owner's, which is why the marker comes first. Such an owner may write
-// its marker only for its first page. It then gives up if anybody has published since its takeover.
 //
 // If the answer to a commit is lost, the producer is replaced, which ends the transaction. The outcome is whether its record of numbers has committed.
 //

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -23,7 +22,7 @@ import (
 const (
 	// ownerSuffix follows the bucket's key in that of a marker.
 	ownerSuffix = "/owner"
-	// The headers of a marker or a record of numbers: its transactional ID, and a random name for each takeover. Earlier releases write neither.
+	// The headers of a marker or a record of numbers: its transactional ID, and a random name for each takeover. Records from before v0.7.0 have neither.
 	headerTransaction, headerOwner = "oncebox_transaction", "oncebox_owner"
 )
 
@@ -48,8 +47,8 @@ func (b *bucket) isAbout(record *kgo.Record) bool {
 	return strings.TrimSuffix(string(record.Key), ownerSuffix) == b.key
 }
 
-// takeOver writes the marker, fences an owner of an earlier release, and learns what was published.
-func (b *bucket) takeOver(ctx context.Context, number int, formerID string) error {
+// takeOver writes the marker, and learns what was published.
+func (b *bucket) takeOver(ctx context.Context, number int) error {
 	brief, cancel := context.WithTimeout(ctx, b.sink.config.PublishTimeout)
 	defer cancel()
 	topic, err := b.sink.numbersTopic(brief)
@@ -66,11 +65,6 @@ func (b *bucket) takeOver(ctx context.Context, number int, formerID string) erro
 	b.partition = int32(number % max(len(topic.Partitions), 1)) //nolint:gosec // there are 16 buckets
 	if _, err := b.commit(ctx, b.usual(), nil, nil); err != nil {
 		return err
-	}
-	brief, cancel = context.WithTimeout(ctx, b.sink.config.PublishTimeout)
-	defer cancel()
-	if err := b.sink.raiseEpoch(brief, formerID, math.MaxInt64); err != nil {
-		return b.over(err)
 	}
 	const firstLookBack = 100
 	var found *kgo.Record
@@ -125,9 +119,8 @@ func (b *bucket) gapTo(end int64) *span {
 	return &span{
 		partition: b.partition, from: b.seen.next, to: end,
 		visit: func(record *kgo.Record) {
-			owner := headerOf(record, headerOwner)
-			isDoomed := owner != "" && string(record.Key) == b.key // unless its marker is here too, its own check finds this owner's
-			b.lost = b.lost || b.isAbout(record) && owner != b.name && !isDoomed
+			isDoomed := string(record.Key) == b.key // unless its marker is here too, its own check finds this owner's
+			b.lost = b.lost || b.isAbout(record) && headerOf(record, headerOwner) != b.name && !isDoomed
 		},
 		deleted: func() { b.lost = true },
 	}

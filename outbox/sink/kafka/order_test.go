@@ -109,17 +109,3 @@ func random(bytes int) []byte {
 	_, _ = rand.Read(text) // never fails
 	return text
 }
-
-// The broker answers with CONCURRENT_TRANSACTIONS while it aborts, which is no outage.
-func TestTransactional_TakesABucketOverWhoseTransactionIsOpen(t *testing.T) {
-	t.Parallel()
-	c := open(t)
-	topic, to := c.make("orders", nil), c.sinks()["exactly once"]
-	former, err := kgo.NewClient(kgo.SeedBrokers(c.brokers...), kgo.TransactionalID(kafka.DefaultIDPrefix+"-"+c.prefix+"-3"))
-	require.NoError(t, err)
-	defer former.Close()
-	require.NoError(t, former.BeginTransaction())
-	require.NoError(t, former.ProduceSync(t.Context(), &kgo.Record{Topic: topic}).FirstErr())
-	require.NoError(t, c.resume(to))
-	require.Error(t, former.EndTransaction(t.Context(), kgo.TryCommit))
-}

@@ -81,7 +81,7 @@ func (t *Transactional) Resume(ctx context.Context, from outbox.Takeover) error 
 		name: rand.Text(), numbers: make(numbers),
 	}
 	t.mu.Unlock()
-	if err := taken.takeOver(ctx, from.Bucket, fmt.Sprintf("%s-%s-%d", t.config.IDPrefix, from.Origin, from.Bucket)); err != nil {
+	if err := taken.takeOver(ctx, from.Bucket); err != nil {
 		return err
 	}
 	t.mu.Lock()
