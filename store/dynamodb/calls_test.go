@@ -74,7 +74,7 @@ func (b *bed) callWith(config outbox.RelayConfig, to *broker, work func()) {
 	require.NoError(b.t, relay.RunAround(ctx, func(context.Context) error { work(); return nil }))
 }
 
-// unannounce makes messages and records look as release a31056e4 stores them.
+// unannounce makes messages and records look as v0.3.0 stores them.
 func (b *bed) unannounce() {
 	table := aws.String(b.Table())
 	all, err := b.scan(b.t.Context(), table)
@@ -255,12 +255,6 @@ func TestRelay_FindsTheMessagesOfOtherProcesses(t *testing.T) {
 		"announced":                     func(_, other *bed) { other.send(note("a", "")) },
 		"unannounced, after a minute":   func(b, other *bed) { unannounced(other); b.Advance(66 * time.Second) },
 		"unannounced, after a takeover": func(b, other *bed) { unannounced(other); b.relay() },
-		"unannounced, after another such": func(b, other *bed) {
-			unannounced(other)
-			b.relay().readAll()
-			require.False(b.t, b.glance())
-			unannounced(other)
-		},
 		"of a busy process": func(b, other *bed) {
 			other.sendCopies(101, store.Message{Topic: "notes", Delay: 3 * time.Minute})
 			require.False(b.t, b.glance())

@@ -25,7 +25,8 @@ const (
 	// announcedDelay is the longest delay that is announced. The queue has its turn before a longer one is over.
 	announcedDelay = 3 * time.Minute
 
-	// announcing is set in the revisions of the messages and leases of a process that announces. Release a31056e4 does not.
+	// announcing is set in the revisions of the messages and leases of a process that announces. Without it, a process
+	// of v0.7.0 that runs beside this one asks every queue.
 	announcing = 1 << 62
 )
 

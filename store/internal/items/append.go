@@ -209,7 +209,7 @@ func (t *Transactions) enqueue(ctx context.Context, e *edit, messages []pending)
 		at := len(e.write.Changes)
 		counter := cmp.Or(counters[one.Key], new(counterDoc))
 		if one.At, counter.At = e.at, rules.Latest(e.at, counter.At.Add(time.Microsecond)); one.delay > 0 {
-			// A counter is one step before the start of its delay, also in release a31056e4.
+			// A counter is one step before the start of its delay, also one that v0.3.0 has stored.
 			counter.At = rules.Latest(counter.At, t.config.Clock.Latest().Add(-t.config.Clock.Step))
 			due := counter.At.Add(t.config.Clock.Step + min(one.delay, longestLife))
 			d := &delayedDoc{Due: due, Tie: fmt.Sprintf("%s%03d", tie, i), head: one.head, body: one.body}

@@ -131,9 +131,6 @@ func (t *Transactions) changeLeases(ctx context.Context, doing string, id store.
 		if afterPause {
 			t.undisturbed.Store(len(left) > 0 && left[0].Revision == relays.revision)
 		}
-		for _, one := range relays.Relays {
-			t.news.see(relays, one.Until)
-		}
 		if !e.guessing {
 			t.correctOwned(buckets, found[1:])
 		}

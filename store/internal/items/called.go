@@ -15,8 +15,8 @@ import (
 // The list of called records is in the order of their IDs. Recent calls are found by the lists that have a time instead: a record
 // ends after its calls.
 
-// unendedCalls has the called records that are open or released, by their last call. It only rules records out, since release
-// a31056e4 writes them without it. For that a write must replace all entries of its item, as it does in [Queues].
+// unendedCalls has the called records that are open or released, by their last call. It only rules records out, since
+// v0.3.0 has written them without it. For that a write must replace all entries of its item, as it does in [Queues].
 var unendedCalls = List{Name: "q", Slot: 2}
 
 // withLastCall adds the entry of that list to those of an intent.

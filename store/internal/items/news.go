@@ -9,7 +9,6 @@ import (
 
 	"github.com/oncebox/oncebox/internal/metered"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
 // queueSet has buckets, and the queue of delayed messages as one more.
@@ -21,8 +20,6 @@ const (
 
 	// turnEvery is how long a queue goes unasked. A service's look at the outbox, each minute, comes first and counts.
 	turnEvery = 65 * time.Second
-	// waryFor is how long every queue is asked after a sign of a process that does not announce.
-	waryFor = 5 * time.Minute
 	// lateBy is how long after its time a write is expected to show.
 	lateBy = 5 * time.Second
 )
@@ -37,9 +34,8 @@ type news struct {
 	stirred [store.Buckets + 1]time.Time
 
 	// These are by the server's clock.
-	asked     [store.Buckets + 1]time.Time
-	nextDue   time.Time // of the first delayed message
-	waryUntil time.Time
+	asked   [store.Buckets + 1]time.Time
+	nextDue time.Time // of the first delayed message
 }
 
 func (n *news) each(among queueSet, do func(queue int)) {
@@ -95,15 +91,6 @@ func (n *news) longestUnasked(among queueSet) (one queueSet, at time.Time) {
 	return one, at
 }
 
-// see notes whether the process that has written an item at a time announces its messages.
-func (n *news) see(d doc, at time.Time) {
-	if d.base().revision&announcing == 0 {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		n.waryUntil = rules.Latest(n.waryUntil, at.Add(waryFor))
-	}
-}
-
 // queuesOf returns where messages are stored.
 func queuesOf(messages ...pending) (queues queueSet) {
 	for _, one := range messages {
@@ -125,7 +112,7 @@ func (t *Transactions) ring(messages ...pending) {
 // announced returns the queues that have announcements, and those that may have messages without any.
 func (t *Transactions) announced(ctx context.Context, among queueSet) (named, unsure queueSet, err error) {
 	n, now := &t.news, t.now()
-	if unsure = n.where(among, func(queue int) bool { return n.asked[queue].IsZero() || n.waryUntil.After(now) }); unsure == among {
+	if unsure = n.where(among, func(queue int) bool { return n.asked[queue].IsZero() }); unsure == among {
 		return 0, unsure, nil
 	}
 	_, since := n.longestUnasked(among &^ unsure)
@@ -161,7 +148,6 @@ func (t *Transactions) endOf(ctx context.Context, bucket int, descending bool) (
 		return nil, nil
 	}
 	t.news.stir(1 << bucket)
-	t.news.see(rows[0], rows[0].head.At)
 	return rows[0], nil
 }
 
@@ -176,7 +162,6 @@ func (t *Transactions) firstDelayed(ctx context.Context, limit int) ([]*delayedD
 	var due time.Time
 	if len(docs) > 0 {
 		due = docs[0].Due
-		n.see(docs[0], docs[0].head.At)
 	}
 	n.each(delayedSet, func(int) { n.nextDue = due })
 	n.settle(delayedSet, began, t.now())

@@ -131,11 +131,7 @@ func (d *orderedDoc) fields(c *codec) { c.times(&d.At) }
 type stalled struct {
 	keys      []string
 	revisions []int64
-	at        time.Time
 }
-
-// stalledFor is how long a change goes unseen that the command of release a31056e4 has made, which writes no orderedDoc.
-const stalledFor = 5 * time.Minute
 
 // unlessStalled returns the holdup of a bucket. It calls read, which also says whether the bucket is stalled, unless that is known.
 func (t *Transactions) unlessStalled(ctx context.Context, bucket int, read func() (store.Holdup, bool, error)) (store.Holdup, error) {
@@ -143,14 +139,14 @@ func (t *Transactions) unlessStalled(ctx context.Context, bucket int, read func(
 		return store.Holdup{}, nil
 	}
 	var was *stalled
-	p, is := &t.parking, &stalled{at: t.now()}
+	p, is := &t.parking, new(stalled)
 	if p.with(func() { was = p.stalled[bucket] }); was != nil {
 		found, err := t.table.Get(ctx, bucketKey(bucket), new(orderedDoc).key())
 		if err != nil {
 			return store.Holdup{}, err
 		}
 		is.revisions = []int64{found[0].Revision, found[1].Revision}
-		if slices.Equal(was.revisions, is.revisions) && is.at.Sub(was.at) < stalledFor {
+		if slices.Equal(was.revisions, is.revisions) {
 			return store.Holdup{Keys: slices.Clone(was.keys)}, nil
 		}
 	}

@@ -147,7 +147,6 @@ func (t *Transactions) read(ctx context.Context, cursor store.Cursor, limit stor
 	// A sink tells a page's messages apart by their numbers.
 	for size := 0; fit < min(len(rows), most) && (fit == 0 || size < limit.Bytes && rows[fit].ID.Number != rows[fit-1].ID.Number); fit++ {
 		size += len(rows[fit].body.Payload)
-		t.news.see(rows[fit], rows[fit].head.At)
 	}
 	if err == nil {
 		fit, err = t.unbroken(ctx, rows[:fit], unsaved)
