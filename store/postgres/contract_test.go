@@ -131,12 +131,7 @@ func TestStore_KeepsTheContractInTheModesForPgBouncer(t *testing.T) {
 				require.NoError(t, err)
 				return backend(db, st)
 			}
-			storetest.Records(t, open)
-			storetest.Batches(t, open)
-			if mode == pgx.QueryExecModeExec { // the one that is advised
-				storetest.Sagas(t, open)
-				storetest.Operating(t, open)
-			}
+			storetest.Run(t, open)
 		})
 	}
 }

@@ -20,8 +20,8 @@ func redrive(letter store.StoredLetter) store.RedriveOrder {
 	return store.RedriveOrder{LetterOrder: store.LetterOrder{Letter: letter.ID, Who: "ann", Why: "bug is fixed"}}
 }
 
-// inProgress matches the refusal of an intent that is running, also as backends of the first release word it.
-const inProgress = `in progress|at\swork`
+// inProgress matches the refusal of an intent that is running.
+const inProgress = `in progress`
 
 // asNew repeats an effect.
 func asNew(letter store.StoredLetter) store.RedriveOrder {

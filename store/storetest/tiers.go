@@ -18,31 +18,20 @@ import (
 // facts of each tier were run, which roles would bring in the others, and which roles it has no facts for. It fails if
 // the roles allow none.
 func Run(t *testing.T, open func(t *testing.T) Backend) {
-	_, allowed := runTiers(t, open, allTiers...)
-	require.Positive(t, allowed, nothingTested)
+	has := rolesOf(t, open(t))
+	told := report{whole: true}
+	t.Cleanup(func() { t.Log(&told) })
+	for _, tier := range allTiers {
+		of := &tally{name: tier.name}
+		told.tiers = append(told.tiers, of)
+		for _, part := range tier.parts {
+			if facts := told.choose(of, part.facts(), has); len(facts) > 0 {
+				t.Run(part.name, func(t *testing.T) { t.Parallel(); runFacts(t, open, facts) })
+			}
+		}
+	}
+	require.Positive(t, told.allowed, nothingTested)
 }
-
-// Batches runs only the part of [Run] that tests [store.Batches]. If the backend lacks the roles for all of it, Batches
-// fails, unless Inbox has transactions: such a backend passes as in earlier releases, and the log says that nothing was
-// tested.
-func Batches(t *testing.T, open func(t *testing.T) Backend) {
-	runPart(t, open, tier{"batches", batchParts})
-}
-
-// Operating runs only the part of [Run] that tests monitoring, sweeping and repairs. Without their roles it ends like
-// [Batches].
-func Operating(t *testing.T, open func(t *testing.T) Backend) {
-	runPart(t, open, tier{"monitoring, sweeping and repairs", upkeepParts})
-}
-
-// Records runs only the part of [Run] that tests the leased path, with what operators do to records. Without their
-// roles it ends like [Batches].
-func Records(t *testing.T, open func(t *testing.T) Backend) {
-	runPart(t, open, leasedTier, tier{"repairs of records", recordRepairParts})
-}
-
-// Sagas runs only the part of [Run] that tests sagas. Without their roles it ends like [Batches].
-func Sagas(t *testing.T, open func(t *testing.T) Backend) { runPart(t, open, sagaTier) }
 
 // tier is a tier of package store, with the parts of the contract that are about it.
 type tier struct {
@@ -110,30 +99,6 @@ const (
 	// transaction of database/sql that they would need.
 	neverTested = "Encrypting, Grouping, OnSQL, Streaming"
 )
-
-// runPart runs some of the tiers. Released programs call it on any store with transactions, whatever its other roles.
-func runPart(t *testing.T, open func(t *testing.T) Backend, tiers ...tier) {
-	has, allowed := runTiers(t, open, tiers...)
-	require.True(t, allowed > 0 || has&withUnits != 0, nothingTested)
-}
-
-// runTiers starts the facts that the backend's roles allow, and returns those roles and how many facts they allow. It
-// logs the report when the facts have ended.
-func runTiers(t *testing.T, open func(t *testing.T) Backend, tiers ...tier) (has roles, allowed int) {
-	has = rolesOf(t, open(t))
-	told := report{whole: len(tiers) == len(allTiers)}
-	t.Cleanup(func() { t.Log(&told) })
-	for _, tier := range tiers {
-		of := &tally{name: tier.name}
-		told.tiers = append(told.tiers, of)
-		for _, part := range tier.parts {
-			if facts := told.choose(of, part.facts(), has); len(facts) > 0 {
-				t.Run(part.name, func(t *testing.T) { t.Parallel(); runFacts(t, open, facts) })
-			}
-		}
-	}
-	return has, told.allowed
-}
 
 // runAlone runs the facts of one part directly below t. The caller has asked for them, so it fails if none can run.
 func runAlone(t *testing.T, open func(t *testing.T) Backend, facts []fact) {

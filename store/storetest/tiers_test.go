@@ -286,23 +286,6 @@ func TestRun_FailsATierWithAFault(t *testing.T) {
 	}
 }
 
-func TestParts_FailIfTheyTestNothing(t *testing.T) {
-	t.Parallel()
-	for name, run := range map[string]runner{"Batches": Batches, "Operating": Operating, "Records": Records, "Sagas": Sagas} {
-		// Earlier releases let these pass on a store with transactions that lacks their roles.
-		for backend, has := range map[string]roles{"Empty": 0, "Released": withUnits | withLetters} {
-			t.Run(name+backend, func(t *testing.T) {
-				t.Parallel()
-				out, passed, child := runInChild(t, run, func() Backend { return only(has) }, "")
-				if !child {
-					require.Equal(t, has != 0, passed, out)
-					require.Contains(t, out, "nothing was tested")
-				}
-			})
-		}
-	}
-}
-
 func TestRun_CountsOnlyTheFactsThatWereSelected(t *testing.T) {
 	t.Parallel()
 	out, passed, child := runInChild(t, Run, func() Backend { return only(withUnits | withRecords) }, "^Claiming$")
