@@ -48,9 +48,8 @@ type Harness struct {
 	outbox   *sentSince
 	past     []Delivery
 
-	ofService bool
-	keyOf     func(store.Message) string // nil outside a service
-	sagas     []string                   // the names of the service's
+	keyOf func(store.Message) string // nil outside a service
+	sagas []string                   // the names of the service's
 }
 
 // New returns a harness for handler and the consumer that config describes. Unlike in the service, the consumer has

@@ -42,7 +42,7 @@ func harnessOf(t testing.TB, of rehearsal.Service, wired rehearsal.Consumer, to 
 	default:
 		h = newTransactional(t, st, wired.Config.Config, wired.Handler)
 	}
-	h.ofService, h.keyOf = true, of.KeyOf
+	h.keyOf = of.KeyOf
 	for _, one := range of.Sagas {
 		if !slices.Contains(h.sagas, one.Name) {
 			h.sagas = append(h.sagas, one.Name)

@@ -134,11 +134,7 @@ func (s *trial) firstDelivery() {
 	}
 	s.wantsSameKeys()
 	if !slices.Equal(s.Harness.chosenIDs(), s.once.ids) {
-		report := s.Log // tests of earlier releases have passed with it
-		if s.Harness.ofService {
-			report = s.Error
-		}
-		report("The handler gives its messages other IDs on each run. If a failover loses its commit, both runs are published, and receivers " +
+		s.Error("The handler gives its messages other IDs on each run. If a failover loses its commit, both runs are published, and receivers " +
 			"that go by the ID take them for two. Leave the ID empty, and it is derived; for a bus of package cqrs, let its marshaler's NewUUID return \"\".")
 	}
 }
