@@ -28,6 +28,8 @@ var (
 	errNoSagas    = lack{"sagas (store.Sagas)", "use a store that has them"}
 	errNoVersions = lack{"versions (store.Versioned)", "compare them in the handler"}
 	errNoOutbox   = lack{"outbox (store.Outbox)", "send the message in a leased handler, or use a store that has one"}
+	// A deferred message is the only copy, so a service must see it before it changes how a consumer reads.
+	errNoDeferralReader = lack{"way to show what it has deferred (store.DeferralReader)", "add that role, or hide store.Deferring"}
 )
 
 func noTransactions(instead string) error {

@@ -20,7 +20,6 @@ import (
 	"github.com/oncebox/oncebox/health"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/repair"
-	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -44,8 +43,6 @@ type monitor struct {
 	mux     *http.ServeMux
 	ready   atomic.Bool
 	closers []func()
-	// roles are the store's own, without the stand-in of [roles.Store.WithDeferralCounts]: a look must not write.
-	roles *roles.Store
 	// expect makes the counters of consumers exist; nil without metrics.
 	expect func(consumers ...string)
 	// traffic counts for the console of any process, so it does not depend on the metrics.
@@ -62,7 +59,7 @@ type monitor struct {
 
 // newMonitor returns a monitor even with an error.
 func newMonitor(db database, config Config) (*monitor, error) {
-	m := &monitor{mux: http.NewServeMux(), roles: roles.Of(db.store), traffic: servicestate.NewTrafficCounter()}
+	m := &monitor{mux: http.NewServeMux(), traffic: servicestate.NewTrafficCounter()}
 	return m, errors.Join(mistake.Within("Registry", m.addMetrics(db, config)), m.addProbes(db, config), m.addConsole(db, config))
 }
 
@@ -231,7 +228,7 @@ func (r *run) logNeeds(ctx context.Context) {
 
 func (r *run) lookOnce(ctx context.Context, journal *repair.Journal) {
 	asking, cancel := context.WithTimeout(ctx, startTimeout)
-	facts, err := triage.Gather(asking, r.monitor.roles, store.ReportsCurrent)
+	facts, err := triage.Gather(asking, r.db.roles, store.ReportsCurrent)
 	cancel()
 	if err != nil { // the parts that work on the database log its outages
 		r.config.Logger.DebugContext(ctx, "service can't look at what needs an operator", "error", err)

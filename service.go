@@ -128,7 +128,10 @@ func New[Tx any](db Database[Tx], config Config) *Service[Tx] {
 		s.db, s.unusable = unusable(err), true
 		s.wrong = append(s.wrong, mistake.Within("database", err))
 	}
-	s.db.roles = roles.Of(s.db.store).WithDeferralCounts()
+	s.db.roles = roles.Of(s.db.store)
+	if s.db.roles.Deferring != nil && s.db.roles.DeferralReader == nil {
+		s.wrong = append(s.wrong, mistake.Within("database", errNoDeferralReader))
+	}
 	s.monitor, err = newMonitor(s.db, config)
 	s.wrong = append(s.wrong, err)
 	return s

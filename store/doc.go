@@ -65,8 +65,7 @@
 //   - Without Probing or Advising, a process whose connections are all in use is not ready.
 //   - Without Marking, a message that kills the process of a transactional consumer does so for ever. Without Drops, lanes
 //     that read a message again store its dropped letter again. Neither is logged.
-//   - Without DeferralReader, nobody is shown what is deferred. A service that changes how a consumer reads counts its deferred
-//     messages by TendDeferred instead, with a topic that nobody reads. That misses those without a claim.
+//   - Without DeferralReader, nobody is shown what is deferred. A service refuses a store that has Deferring without it.
 //   - Without Outbox, a service runs no relay for what an Appender has stored.
 //   - Without Staleness, stale messages are logged, but no command shows them.
 //   - Without Leftovers, a setting that one message of a batch has made can reach the next. If a consumer sees that

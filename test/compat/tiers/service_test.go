@@ -68,7 +68,23 @@ func serve(t *testing.T, st backend, add func(*service), payloads ...string) (lo
 	return lines.String(), err
 }
 
-func TestService_WithoutADeferralReaderStrandsNoDeferredMessage(t *testing.T) {
+func TestService_ThatDefersWithoutADeferralReaderIsRefusedByName(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		all := memory.New()
+		_, err := serve(t, struct {
+			backend
+			store.Deferring
+			contracts
+		}{inMemory{Store: all}, all, all}, func(s *service) {
+			oncebox.Handle(s, "billing", "orders", func(context.Context, *memory.Tx, Ordered) error { return nil })
+		})
+		require.ErrorIs(t, err, errors.ErrUnsupported)
+		require.ErrorContains(t, err, "store.DeferralReader")
+	})
+}
+
+func TestService_WithTheLeastForDeferringStrandsNoDeferredMessage(t *testing.T) {
 	t.Parallel()
 	for name, next := range map[string]struct {
 		topic   string
@@ -85,8 +101,9 @@ func TestService_WithoutADeferralReaderStrandsNoDeferredMessage(t *testing.T) {
 				st := struct {
 					backend
 					store.Deferring
+					store.DeferralReader
 					contracts
-				}{inMemory{Store: all}, all, all}
+				}{inMemory{Store: all}, all, all, all}
 				_, err := serve(t, st, func(s *service) {
 					oncebox.Handle(s, "billing", "orders", func(context.Context, *memory.Tx, Ordered) error { return errors.New("not yet") })
 					s.Configure(func(s *oncebox.Settings) { s.MaxAttempts = 1000 })
