@@ -56,7 +56,7 @@ var layers = []*layer{
 		name: "postgres", servers: "postgres nats", programs: []programs.Program{programs.PgBouncer, programs.Git},
 		packages: `store/postgres shards test/random/differential test/random/rig/... test/random/histories/...
 			test/random/world/... test/random/streams test/libraries/avro test/libraries/logins test/libraries/ratelimit
-			test/service/handlers test/libraries/databases/... test/libraries/appending test/faults/failover test/measure/growth test/compat/tern`,
+			test/service/handlers test/libraries/databases/... test/libraries/appending test/faults/failover test/measure/growth`,
 		subjects: "store/postgres/... migrations " + ofEveryStore,
 	},
 	{

@@ -4,7 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"io/fs"
+	"strings"
 	"testing"
 
 	"entgo.io/ent/dialect"
@@ -131,8 +131,8 @@ func TestUpSQL_MigratesOnEachDriverAlsoInSeveralProcessesAtOnce(t *testing.T) {
 		require.NoError(t, errors.Join(<-ended, <-ended, <-ended))
 		var version int
 		require.NoError(t, db.QueryRowContext(t.Context(), `SELECT version FROM "Odd, schema".schema_version`).Scan(&version))
-		files, err := fs.Glob(migrations.FS(), "*.sql")
-		require.NoError(t, err)
-		require.Len(t, files, version)
+		var printed strings.Builder
+		require.NoError(t, migrations.Print(&printed, migrations.Options{}))
+		require.Equal(t, strings.Count(printed.String(), ".sql\n\n"), version)
 	}
 }
