@@ -8,8 +8,7 @@ import (
 )
 
 // DeferralReader is the role of a store that shows operators what is deferred; see [Deferring]. It locks nothing and
-// works with read-only privileges. A store whose tables are too old to defer anything finds nothing. [Forecast] has what
-// concerns a dead letter. All methods are safe for concurrent use.
+// works with read-only privileges. [Forecast] has what concerns a dead letter. All methods are safe for concurrent use.
 type DeferralReader interface {
 	// Deferrals returns the state of each consumer that defers or has deferred, sorted by name. Its cost is bounded, since
 	// each count stops at [MaxCount]. Beyond that, an age may be too low.

@@ -29,7 +29,7 @@ func ContractsOf(ctx context.Context, st *roles.Store) (Contracts, error) {
 			all[row.Consumer] = signed
 		}
 	}
-	return all, servicestate.UnlessUnprepared(err)
+	return all, err
 }
 
 // Types returns those that the latest deployment of a consumer handles, sorted.

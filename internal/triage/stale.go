@@ -2,7 +2,6 @@ package triage
 
 import (
 	"context"
-	"errors"
 
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
@@ -15,14 +14,11 @@ const (
 	mostStale = 1000
 )
 
-// FindStale sets Stale, once Whole is set. It finds nothing in a store that lacks the role, its table or the rights on that.
+// FindStale sets Stale, once Whole is set. It finds nothing in a store that lacks the role.
 func (f *Facts) FindStale(ctx context.Context, st *roles.Store) (err error) {
 	if role := st.Staleness; role != nil {
 		which := store.StaleQuery{Messages: staleInARow, Lasting: StaleEntities.Rule().After, Since: f.Whole.Now.Add(-day)}
 		f.Stale, err = role.StaleEntities(ctx, which, mostStale)
-	}
-	if errors.Is(err, store.ErrNoTables) || errors.Is(err, store.ErrNoRights) {
-		return nil
 	}
 	return err
 }

@@ -81,6 +81,35 @@ func TestStore_MissingTablesAreNamedByTheirRemedy(t *testing.T) {
 	})
 }
 
+func TestStore_RefusesASchemaBefore13UntilItIsMigrated(t *testing.T) {
+	t.Parallel()
+	ctx, db := t.Context(), pgtest.Open(t)
+	stores := map[string]interface {
+		backing
+		store.Checking
+	}{"pgx": open(t, db), "database/sql": openSQL(t, db)}
+	for _, version := range []int{8, 11, 12} {
+		pgtest.MigrateTo(t, db.Pool, db.Schema, version)
+		for driver, st := range stores {
+			claim := claimOf(t, dedup.Key{ID: driver})
+			_, _, unclaimed := st.Begin(ctx, claim)
+			for name, err := range map[string]error{
+				"a message": unclaimed, "a saga": st.SaveSagaRules(ctx, claim.Consumer, 1, []byte(`[]`)),
+				"a service": st.Check(ctx, store.UseService), "a relay": st.Check(ctx, store.UseRelay),
+			} {
+				require.ErrorIs(t, err, store.ErrNoTables, "%s on %s, version %d", name, driver, version)
+				require.ErrorContains(t, err, "oncebox migrate up", "%s on %s, version %d", name, driver, version)
+			}
+			require.Equal(t, dedup.ClassInfrastructure, st.Classify(unclaimed), "no message is given up for it")
+		}
+	}
+	pgtest.MigrateTo(t, db.Pool, db.Schema, 13)
+	for driver, st := range stores {
+		require.NoError(t, st.Check(ctx, store.UseService))
+		require.NoError(t, begin(t, st, claimOf(t, dedup.Key{ID: driver})).Commit(ctx))
+	}
+}
+
 func TestStore_MissingTablesOfAHandlerAreItsOwnBusiness(t *testing.T) {
 	t.Parallel()
 	db := setup(t)

@@ -42,9 +42,8 @@ type Config struct {
 	// coordinator of a cluster with workers is refused with [ErrUnsafeDatabase], because in a crash it
 	// can lose the claim of an effect that a worker has committed. Other databases don't need it.
 	NothingDistributed bool
-	// Logger receives a warning when messages are appended while no relay is alive, and when the schema is too old
-	// to store the amount of a call. Defaults to slog.Default at the time of logging; use slog.New(slog.DiscardHandler)
-	// to turn it off.
+	// Logger receives a warning when messages are appended while no relay is alive. Defaults to slog.Default at the time
+	// of logging; use slog.New(slog.DiscardHandler) to turn it off.
 	Logger *slog.Logger
 	// Namespace keeps derived message IDs, provider keys and references apart from those of other databases or
 	// schemas that run the same consumers and may have the same keys. At most 128 bytes. Defaults to the database's
@@ -106,8 +105,7 @@ func (c Config) withDefaults() (Config, error) {
 // What Postgres adds to their descriptions:
 //
 //   - TakeSagas, Forecast, Standings and Overview take one round trip. So does Take, unless it finds a lease much
-//     longer than the one requested; concurrent callers share it. Forecast takes another until it has found the tables
-//     of migration 10.
+//     longer than the one requested; concurrent callers share it.
 //   - A page of Read never spans two slots (outbox tables). Tidy records the position of the message sequence, deletes
 //     old cursors and empties the slots that are fully published.
 //   - ResetOutbox rewrites the messages that are not published, in one transaction. It returns [ErrRelaysRun] while

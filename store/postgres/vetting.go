@@ -57,6 +57,9 @@ func (l *ledger) vet(ctx context.Context, consumer int16) error {
 		if err := l.refuseWorkers(ctx, on); err != nil {
 			return err
 		}
+		if err := l.db.RefuseOldSchema(ctx, on); err != nil {
+			return err
+		}
 		if err := db.RefuseForms(ctx, on); err != nil {
 			return err
 		}
