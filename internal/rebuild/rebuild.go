@@ -28,7 +28,7 @@ type Lineage struct {
 	Retention time.Duration `json:"retention,omitempty"`
 	// Until is zero while the others are not retired, and then a time by which they had ended. They have seen no later message.
 	Until time.Time `json:"until,omitzero"`
-	// Signs means that it takes the claim [SignOf] when it sends. Release d158059e does not, and drops this member.
+	// Signs means that it takes the claim [SignOf] when it sends. A lineage that v0.5.0 has stored lacks it.
 	Signs bool `json:"signs,omitempty"`
 	// Sender is the consumer from whose claims the IDs of its events are derived, for good. It is empty for its own.
 	Sender string `json:"-"`

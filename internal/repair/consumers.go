@@ -137,11 +137,8 @@ func (a AcknowledgeLoss) Plan(ctx context.Context, st *roles.Store) (servicestat
 	if err != nil {
 		return servicestate.Loss{}, err
 	}
-	if own := all.Consumers[a.Consumer]; own != nil && (own.Standing.Loss.Exists() || st.Contracts == nil) {
+	if own := all.Consumers[a.Consumer]; own != nil {
 		return own.Standing.Loss, nil
-	} else if own != nil {
-		losses, err := servicestate.Unreplayed(ctx, st, servicestate.Standings{a.Consumer: own.Standing})
-		return losses[a.Consumer], err
 	}
 	return servicestate.Loss{}, mistaken(remarkf("there is no such consumer; `%v` lists them", ListConsumers{}))
 }
@@ -150,8 +147,6 @@ func (a AcknowledgeLoss) Plan(ctx context.Context, st *roles.Store) (servicestat
 func (a AcknowledgeLoss) Do(ctx context.Context, st *roles.Store) (servicestate.Loss, error) {
 	if loss, err := a.Plan(ctx, st); err != nil || !loss.Exists() {
 		return loss, err
-	} else if loss.Unreplayed {
-		return loss, servicestate.ForgetPlace(ctx, st, a.Consumer)
 	}
 	return servicestate.AcknowledgeLoss(ctx, st, a.Consumer, a.Who, a.Why)
 }

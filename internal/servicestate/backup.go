@@ -123,36 +123,6 @@ func EndBackup(ctx context.Context, st *roles.Store) (left []string, err error) 
 	return left, err
 }
 
-// Unreplayed returns a loss for each consumer that has run since a restore, in a release that has not rewound it.
-func Unreplayed(ctx context.Context, st *roles.Store, facts Standings) (map[string]Loss, error) {
-	noted, _, err := BackupRecord.Read(ctx, st)
-	places := noted.unfinished()
-	maps.DeleteFunc(places, func(name string, one Place) bool { return !one.Log || !facts[name].At.Before(noted.For) })
-	if err != nil || len(places) == 0 || noted.Timeline != "" || st.Watched == nil {
-		return nil, UnlessUnprepared(err)
-	}
-	overview, err := st.Watched.Overview(ctx) // release d158059e seldom renews its contract
-	losses := make(map[string]Loss)
-	for name, place := range places {
-		hasReported := slices.ContainsFunc(overview.Consumers, func(one store.ConsumerState) bool { return one.Name == name && one.SeenAt.After(noted.For) })
-		if hasReported || facts[name].Alive.After(noted.For) {
-			losses[name] = Loss{Since: noted.For, After: place.To.Time, Unreplayed: true}
-		}
-	}
-	return losses, err
-}
-
-// ForgetPlace is for a consumer that an operator has rewound.
-func ForgetPlace(ctx context.Context, st *roles.Store, consumer string) error {
-	_, _, err := BackupRecord.Change(ctx, st, func(noted *Backup) error {
-		if place, has := noted.Places[consumer]; has {
-			noted.Places[consumer] = Place{Topic: place.Topic, Rewound: true}
-		}
-		return nil
-	})
-	return err
-}
-
 func readBackup(ctx context.Context, st *roles.Store) (found Backup, err error) {
 	found.Places = make(map[string]Place)
 	overview, noOverview := st.Watched.Overview(ctx)

@@ -26,7 +26,7 @@ func HomeOf(ctx context.Context, st *roles.Store) string {
 	return ""
 }
 
-// home is a result of [roles.Housed].Home. Only Postgres has more than an ID, and release d158059e only the first three.
+// home is a result of [roles.Housed].Home. Only Postgres has more than an ID, and v0.5.0 has stored only the first three.
 type home struct {
 	id, version, cluster, timeline, name string
 	started                              time.Time
@@ -96,7 +96,7 @@ func (s *Restore) vouch(ctx context.Context, st *roles.Store) {
 	s.setHome(HomeOf(ctx, st))
 }
 
-// setHome keeps Home as release d158059e reads it.
+// setHome splits a home as it is stored: Home has the three fields that v0.5.0 knew.
 func (s *Restore) setHome(text string) {
 	fields := strings.Fields(text)
 	known := min(len(fields), 3)

@@ -107,8 +107,6 @@ type Loss struct {
 	// Count is the most messages that it has cost. If Remade is set, an unknown number comes on top.
 	Count  int64 `json:"count,omitempty"`
 	Remade bool  `json:"remade,omitempty"`
-	// Unreplayed means that the store has lost them, and the broker still has them; see [Unreplayed].
-	Unreplayed bool `json:"-"`
 	// After is the time up to which the consumer had finished its topic before, or zero. Where names the positions of the latest gap.
 	After time.Time `json:"after,omitzero"`
 	Where string    `json:"where,omitempty"`

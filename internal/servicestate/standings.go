@@ -75,10 +75,6 @@ func (l Loss) String() string {
 	if l.Remade {
 		parts = append(parts, "its topic was made again, and all that was unread in the former one is gone")
 	}
-	if l.Unreplayed {
-		parts = append(parts, "has not replayed what the restore has lost, since its release does not rewind: "+
-			"deploy the current one within three days of the restore's end, or move its group back yourself")
-	}
 	text := strings.Join(parts, ", and ")
 	if l.Where != "" {
 		text += " (" + l.Where + ")"

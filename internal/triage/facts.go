@@ -39,11 +39,10 @@ type Facts struct {
 	Blocked   int64
 	BlockedAt time.Time
 
-	backup     servicestate.Backup
-	unreplayed map[string]servicestate.Loss
-	traffic    servicestate.Traffic
-	lapse      Lapse
-	split      string // how two relays differ
+	backup  servicestate.Backup
+	traffic servicestate.Traffic
+	lapse   Lapse
+	split   string // how two relays differ
 }
 
 // Store is what [Gather] needs. It also asks for [store.DeferralReader], [store.Staleness], [store.ReportFinder],

@@ -45,8 +45,8 @@ type RestoreLeft struct {
 	// Replaying are the consumers that are not known to have finished all from before the restore, and Untold those whose broker can't tell.
 	Replaying, Untold []string
 	// Unwatched are the consumers of messages for which no service asks a broker, as in a loop. Nobody rewinds them, or sees their replay.
-	// Observing are those of them that skip no duplicate. Unrewound are those of Replaying that run in a release which does not rewind.
-	Unwatched, Observing, Unrewound []string
+	// Observing are those of them that skip no duplicate.
+	Unwatched, Observing []string
 	// Unchecked are those that have not read again what a failover has lost.
 	Unchecked []string
 	// FirstMinute is for how long new payments are still held.
@@ -59,7 +59,7 @@ type RestoreLeft struct {
 
 // RestoreLeft needs Whole, Reports, Restore, Standings and Unbooked.
 func (f Facts) RestoreLeft() (left RestoreLeft) {
-	left.Sign, left.Unrewound = f.Restore.Sign, slices.Sorted(maps.Keys(f.unreplayed))
+	left.Sign = f.Restore.Sign
 	left.Unchecked = f.backup.Unchecked(f.Whole.Now)
 	left.FirstMinute = max(f.Restore.Until.Add(age.Skew).Sub(f.Whole.Now), 0)
 	for _, name := range slices.Sorted(maps.Keys(f.Standings)) {
@@ -103,8 +103,6 @@ func (l RestoreLeft) String() string {
 	}
 	known, now, step := "the replay is over, so ", "now ", "end it once clients have stopped retrying"
 	switch {
-	case len(l.Unrewound) > 0:
-		known, step = "", "deploy the current release for "+quoted(l.Unrewound)+", or move each one's group back to where it stood at the backup: its release does not rewind"
 	case len(l.Replaying) > 0:
 		known, step = "", "wait for the replay of "+quoted(l.Replaying)+", which must have started since, and not be paused"
 	case len(l.Holding) > 0:

@@ -24,11 +24,6 @@ func (f *Facts) FindStandings(ctx context.Context, st *roles.Store) (err error) 
 	if f.Standings, err = servicestate.LoadStandings(ctx, st); err != nil {
 		return err
 	}
-	if f.Restore.Replays() {
-		if f.unreplayed, err = servicestate.Unreplayed(ctx, st, f.Standings); err != nil {
-			return err
-		}
-	}
 	for i := range f.Whole.Consumers {
 		one := &f.Whole.Consumers[i]
 		if fact, has := f.Standings[one.Name]; has {
@@ -101,9 +96,6 @@ func (f Facts) ofStandings() (needs []Need) {
 			lost := LostMessages.state(name, fact.Loss.Since, fact.Loss)
 			lost.Count = fact.Loss.Count
 			needs = append(needs, lost)
-		}
-		if loss, has := f.unreplayed[name]; has && !fact.Loss.Exists() {
-			needs = append(needs, LostMessages.state(name, loss.Since, loss))
 		}
 		if fact.IsHolding(f.Whole.Now) {
 			needs = append(needs, f.ofHeld(name, fact))

@@ -151,26 +151,6 @@ func TestRestore_AReleasedCommandDoesNotRunForASagaThatHasTurnedBack(t *testing.
 	}
 }
 
-func TestRestore_ListsAConsumerWhoseReleaseDoesNotRewindAlsoAfterTheEnd(t *testing.T) {
-	b := setup(t)
-	s := b.deploy(func(s *oncebox.Service[pgx.Tx]) { oncebox.Handle(s, "billing", "orders", notePlaced) })
-	send(s, "orders", OrderPlaced{"o1", 1})
-	s.await("billing claimed", 1)
-	require.NoError(t, s.stop())
-	st := roles.Of(s.Store())
-	_, err := repair.BeginRestore{Order: asAnn}.Do(t.Context(), st)
-	require.NoError(t, err)
-	require.NotContains(t, s.needs(), triage.LostMessages)
-	b.editRecord("billing", `"seen":"[^"]*"`, `"seen":"`+time.Now().Add(time.Second).UTC().Format(time.RFC3339Nano)+`"`) // all that such a release does
-	require.Contains(t, s.needs()[triage.OpenRestore], `deploy the current release for "billing"`)
-	_, err = repair.EndRestore{Order: asAnn}.Do(t.Context(), st)
-	require.NoError(t, err)
-	require.Contains(t, s.needs()[triage.LostMessages], "billing: has not replayed")
-	_, err = repair.AcknowledgeLoss{Order: asAnn, Consumer: "billing"}.Do(t.Context(), st)
-	require.NoError(t, err)
-	require.NotContains(t, s.needs(), triage.LostMessages)
-}
-
 func TestRestore_OneDecisionEndsAllSagasAndNewOrdersNeedNone(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"NATS", "Kafka"} {

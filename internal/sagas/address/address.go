@@ -25,7 +25,7 @@ const (
 	undone = "oncebox_saga_undo"
 )
 
-// Further headers of a command. Those from release e0af4f26 and earlier have none of them.
+// Further headers of a command. Those from v0.4.0 and earlier have none of them.
 const (
 	// Saga is the name of the saga. An answer echoes it.
 	Saga = "oncebox_saga_name"
@@ -37,7 +37,7 @@ const (
 	Undoes = "oncebox_saga_undoes"
 )
 
-// The headers of a command whose saga turns back without an answer. Those from release d158059e and earlier have neither.
+// The headers of a command whose saga turns back without an answer. Those from v0.5.0 and earlier have neither.
 const (
 	// Deadline is when it does, in RFC 3339.
 	Deadline = "oncebox_saga_deadline"
