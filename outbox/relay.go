@@ -143,7 +143,6 @@ type Relay struct {
 	panics  logs.Tally // of its hook
 
 	restores       servicestate.RestoreWatch
-	warnedOfGrants atomic.Bool
 	warnedOfCopies atomic.Bool
 }
 

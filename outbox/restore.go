@@ -19,10 +19,6 @@ import (
 // not changed, since it may be parked.
 func (r *Relay) dated(ctx context.Context, messages []store.Outgoing) ([]store.Outgoing, error) {
 	state, err := r.restores.Held(ctx, r.roles)
-	if state.Unreadable && !r.warnedOfGrants.Swap(true) {
-		r.config.Logger.WarnContext(ctx, "relay can't read whether its database was restored", "risk", "after a restore, old messages would pass for new ones",
-			"next", "apply `oncebox migrate grants --for relay` again")
-	}
 	if err != nil || state.Until.IsZero() {
 		return messages, err
 	}

@@ -86,16 +86,12 @@ func (s Lifecycle) Spare(consumer string, until time.Time) {
 	}
 }
 
-// LoadLifecycle reads the state. It is empty if the store does not show one, also for want of a table or a right.
+// LoadLifecycle reads the state. It is empty if the store lacks the role. The errors are those of [ReadLifecycle].
 func LoadLifecycle(ctx context.Context, st *roles.Store) (Lifecycle, error) {
 	if st.Lifecycle == nil {
 		return Lifecycle{}, nil
 	}
-	state, err := ReadLifecycle(ctx, st)
-	if IsUnprepared(err) {
-		return Lifecycle{}, nil
-	}
-	return state, err
+	return ReadLifecycle(ctx, st)
 }
 
 // ReadLifecycle returns the state, whose maps are not nil. Its errors include [store.ErrNoTables] and [store.ErrNoRights].

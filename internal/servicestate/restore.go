@@ -36,9 +36,6 @@ type Restore struct {
 	Proven bool `json:"proven,omitempty"`
 	// Checking is until when consumers may still prove that a failover has lost writes, by the clock of a process.
 	Checking time.Time `json:"checking,omitzero"`
-
-	// Unreadable means that this role may not read the state, which is then zero.
-	Unreadable bool `json:"-"`
 }
 
 // Holds reports whether jobs, delayed messages and the clean-up must wait.
@@ -77,15 +74,12 @@ func (s Restore) Ageless(arrived time.Time) time.Time {
 	return arrived
 }
 
-// LoadRestore reads the state. It is zero if the store does not show its contracts, also for want of a table or a right.
+// LoadRestore reads the state. It is zero if the store has no contracts. The errors include those of [store.Contracts].
 func LoadRestore(ctx context.Context, st *roles.Store) (Restore, error) {
 	if st.Contracts == nil {
 		return Restore{}, nil
 	}
 	found, _, err := restoreRecord.Read(ctx, st)
-	if IsUnprepared(err) {
-		return Restore{Unreadable: errors.Is(err, store.ErrNoRights)}, nil
-	}
 	return found, err
 }
 

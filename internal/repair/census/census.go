@@ -4,7 +4,6 @@ package census
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -85,9 +84,6 @@ func (c *Census) Sorted() (all []*Consumer) {
 
 func (c *Census) readContracts(ctx context.Context, st *roles.Store) error {
 	stored, err := servicestate.ConsumerContracts(ctx, st.Contracts)
-	if errors.Is(err, store.ErrNoTables) {
-		return nil
-	}
 	c.Contracts = st.Contracts
 	for _, one := range stored {
 		own := c.of(one.Consumer)
