@@ -60,7 +60,7 @@ func TestCancel_NeedsOneGrantOnOlderTablesWhichTheMigrationMakes(t *testing.T) {
 	}, ";"))
 	require.NoError(t, err)
 	service := all.cast(t, db).Store
-	require.NoError(t, service.Check(t.Context(), store.UseService), "a program that cancels nothing lacks nothing")
+	require.ErrorIs(t, service.Check(t.Context(), store.UseService), store.ErrNoRights)
 	delayAndCancel := func(st *postgres.Store) (int, error) {
 		unit, ctx := take(t, st, "1")
 		defer func() { require.NoError(t, unit.Rollback(t.Context())) }()

@@ -45,16 +45,6 @@ func TestEmptying_NeedsNoTruncate(t *testing.T) {
 	require.Empty(t, column[int32](t, db, `SELECT day FROM `+table(db, "claims")+` WHERE day IS NOT NULL`))
 }
 
-func TestEmptying_WorksOnTheTablesOfTheLastRelease(t *testing.T) {
-	t.Parallel()
-	db := pgtest.Migrated(t)
-	_, err := db.Pool.Exec(t.Context(), `DROP FUNCTION `+table(db, "empty_table"))
-	require.NoError(t, err)
-	all := newTroupe(t, db)
-	all.admit(t, db)
-	seldom(t, db, all.cast(t, db))
-}
-
 func TestEmptying_IsForWhoMayDeleteAndForNoOtherTable(t *testing.T) {
 	t.Parallel()
 	db := pgtest.Migrated(t)

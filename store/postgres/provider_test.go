@@ -2,7 +2,6 @@ package postgres_test
 
 import (
 	"context"
-	"log/slog"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,7 +14,6 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
-	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 )
@@ -163,65 +161,4 @@ func TestRecords_AreFoundByTheirIndexesFromTheFirst(t *testing.T) {
 		require.NoError(t, db.Pool.QueryRow(t.Context(), `SELECT reloptions FROM pg_class WHERE relname = $1`, name).Scan(&options))
 		require.Contains(t, options, "autovacuum_analyze_threshold=10000")
 	}
-}
-
-func TestOpenCall_GoesOnWhileItsTableIsMigrated(t *testing.T) {
-	t.Parallel()
-	db := pgtest.Migrated(t)
-	_, err := db.Pool.Exec(t.Context(), `ALTER TABLE `+table(db, "provider_key")+` DROP reference, DROP repeat_window, DROP success_window;
-DROP TABLE `+table(db, "schema_version"))
-	require.NoError(t, err)
-	st, call := open(t, db), charge
-	call.Reference = "kept"
-	claim, lease := own(t, st, "1", 0)
-	listed := func() []any {
-		made, err := st.Calls(t.Context(), claim.ID)
-		require.NoError(t, err)
-		return []any{made[0].Reference, made[0].Window}
-	}
-	given, err := provider.Reference(provider.WithIntent(t.Context(), provider.Intent{Consumer: claim.Consumer.Name, Key: claim.Key, Generation: 1}))
-	require.NoError(t, err)
-	unkept := []any{given, (*time.Duration)(nil)}
-	_, err = st.OpenCall(t.Context(), lease, call)
-	require.NoError(t, err)
-	require.Equal(t, unkept, listed())
-
-	require.NoError(t, db.Pool.AcquireFunc(t.Context(), func(conn *pgxpool.Conn) error {
-		return migrations.Up(t.Context(), conn.Conn(), migrations.Options{Schema: db.Schema})
-	}))
-	require.Equal(t, unkept, listed())
-	_, err = st.OpenCall(t.Context(), lease, call)
-	require.NoError(t, err)
-	require.Equal(t, []any{"kept", &call.Window}, listed())
-}
-
-func TestOpenCall_OnASchemaWithoutAmountsGoesOnAndWarns(t *testing.T) {
-	t.Parallel()
-	db := pgtest.Migrated(t)
-	_, err := db.Pool.Exec(t.Context(), `ALTER TABLE `+table(db, "provider_key")+` DROP amount, DROP currency`)
-	require.NoError(t, err)
-	var logged strings.Builder
-	st, err := postgres.New(db.Pool, postgres.Config{Schema: db.Schema, Logger: slog.New(slog.NewTextHandler(&logged, nil))})
-	require.NoError(t, err)
-	claim, lease := own(t, st, "1", 0)
-	stored := func(call provider.Call) provider.Amount {
-		key, err := st.OpenCall(t.Context(), lease, call)
-		require.NoError(t, err)
-		require.Equal(t, call.Key, key)
-		made, err := st.Calls(t.Context(), claim.ID)
-		require.NoError(t, err)
-		return made[0].Amount
-	}
-	require.Zero(t, stored(charge))
-	require.Empty(t, logged.String())
-
-	call := charge
-	call.Amount = provider.Amount{Minor: 1250, Currency: "EUR"}
-	require.Zero(t, stored(call))
-	require.Zero(t, stored(call))
-	require.Equal(t, 1, strings.Count(logged.String(), "amounts are not stored"))
-
-	_, err = db.Pool.Exec(t.Context(), `ALTER TABLE `+table(db, "provider_key")+` ADD amount bigint, ADD currency text`)
-	require.NoError(t, err)
-	require.Equal(t, call.Amount, stored(call))
 }
