@@ -161,7 +161,8 @@ func TestService_WithAnAppenderButNoOutboxSaysThatNothingIsRelayed(t *testing.T)
 		log, err := serve(t, struct {
 			backend
 			store.Appender
-		}{inMemory{Store: all}, all}, func(s *service) {
+			contracts
+		}{inMemory{Store: all}, all, all}, func(s *service) {
 			oncebox.Handle(s, "billing", "orders", func(context.Context, *memory.Tx, Ordered) error { return nil })
 		})
 		require.NoError(t, err)
