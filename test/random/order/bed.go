@@ -30,7 +30,7 @@ type bed struct {
 type shared struct {
 	settings
 	server  *trouble.Broker
-	earlier []string       // relays of other releases
+	earlier string         // the binary of the last release's relay, if that runs too
 	writing sync.WaitGroup // the outboxes whose troubles go on
 }
 

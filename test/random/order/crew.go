@@ -136,11 +136,11 @@ func (c *crew) hurt(ctx context.Context) {
 	}
 }
 
-// start runs a relay. One that is doomed dies at a failpoint sooner or later, or is of an earlier release.
+// start runs a relay. One that is doomed dies at a failpoint sooner or later, or is of the last release.
 func (c *crew) start(doomed bool) (*child.Process, error) {
-	if earlier := c.bed.earlier; doomed && len(earlier) > 0 && c.random.IntN(2) == 0 {
+	if doomed && c.bed.earlier != "" && c.random.IntN(2) == 0 {
 		database, kafka := c.bed.database.Service(), c.bed.broker.server.Service
-		command := exec.CommandContext(context.Background(), earlier[c.random.IntN(len(earlier))],
+		command := exec.CommandContext(context.Background(), c.bed.earlier,
 			database.Address, database.Password, kafka.Kafka, kafka.KafkaUser, kafka.KafkaPassword)
 		command.Stderr = os.Stderr
 		return child.Start(command)

@@ -10,7 +10,7 @@
 // emptied all the time. At the end the topic is read: the versions of each account must be
 // there, once, in order. RabbitMQ can't tell what comes again, so a consumer reads it.
 //
-// On Kafka, -beside lets relays of earlier releases share the outbox, and -outboxes lets several outboxes share the topic of numbers.
+// On Kafka, -beside lets relays of the last release share the outbox, and -outboxes lets several outboxes share the topic of numbers.
 //
 // The same writers are also read by two relays as they are often written, one that remembers
 // the last id and one that goes by transaction numbers below the oldest running one. They
@@ -21,7 +21,7 @@
 //	writer.go    what is written
 //	crew.go      the relay processes, and what happens to them
 //	relay.go     a relay process
-//	earlier      a relay process of another release
+//	earlier      a relay process of the last release
 //	broker.go    where they publish to
 //	ordeal.go    what database and broker do meanwhile
 //	nuisance.go  what else goes on in the database

@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -31,8 +30,8 @@ type settings struct {
 	Seed     uint64
 	Quick    bool // no waits in the writers
 	Broker   string
-	Outboxes int      // that share the broker
-	Beside   []string // commits whose relays run too
+	Outboxes int  // that share the broker
+	Beside   bool // relays of the last release run too
 }
 
 func main() {
@@ -62,11 +61,11 @@ func mainRun(ctx context.Context, args []string, out io.Writer) error {
 	flags.BoolVar(&s.Quick, "quick", false, "let writers not wait")
 	flags.StringVar(&s.Broker, "broker", brokers.NATS, "nats, kafka or rabbitmq")
 	flags.IntVar(&s.Outboxes, "outboxes", 1, "outboxes, each with a database, a topic and relays of its own")
-	beside := flags.String("beside", "", "on Kafka: commits, separated by commas, whose relays are half of all")
+	flags.BoolVar(&s.Beside, "beside", false, "on Kafka: let half of the relays be of the last release")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	if s.Beside = strings.FieldsFunc(*beside, func(r rune) bool { return r == ',' }); len(s.Beside) > 0 && s.Broker != brokers.Kafka {
+	if s.Beside && s.Broker != brokers.Kafka {
 		return errors.New("-beside needs -broker kafka")
 	}
 	fmt.Fprintln(os.Stderr, "seed", s.Seed)
@@ -86,12 +85,14 @@ func run(ctx context.Context, s settings) (_ []outcome, err error) {
 		return nil, err
 	}
 	defer os.RemoveAll(scratch)
-	for _, commit := range s.Beside {
-		built, err := release.Program{"test/random/order/earlier"}.Build(ctx, commit, scratch)
+	if s.Beside {
+		last, err := release.Last(ctx)
 		if err != nil {
 			return nil, err
 		}
-		all.earlier = append(all.earlier, built)
+		if all.earlier, err = (release.Program{"test/random/order/earlier"}).Build(ctx, last, scratch); err != nil {
+			return nil, err
+		}
 	}
 	if all.server, err = trouble.StartBroker(ctx, s.Broker); err != nil {
 		return nil, err

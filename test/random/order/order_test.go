@@ -27,7 +27,7 @@ func TestOrder_NothingIsLostDoubledOrReorderedAndWrongRelaysAreCaught(t *testing
 			seed := extent.Seed(t)
 			results, err := run(t.Context(), settings{
 				Messages: 5_000, Writers: 24, Accounts: 200, Relays: 4, Every: 150 * time.Millisecond, Trouble: 2 * time.Second, Seed: seed, Broker: broker,
-				Beside: map[string][]string{brokers.Kafka: {"cbfb85d0"}}[broker],
+				Beside: broker == brokers.Kafka,
 			})
 			require.NoError(t, err)
 			result := results[0]

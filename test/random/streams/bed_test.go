@@ -21,6 +21,7 @@ import (
 	"github.com/oncebox/oncebox/internal/testing/extent"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store/postgres"
+	"github.com/oncebox/oncebox/test/random/rig/release"
 )
 
 // makeTopic makes a stream that refuses events while the table refusing has a row.
@@ -43,7 +44,7 @@ type bed struct {
 	pool     *pgxpool.Pool
 	store    *postgres.Store
 	judge    *judge
-	released string // the binary of the release
+	released string // the binary of the last release
 	crew     map[string]*[2]*child.Process
 
 	log, journal *os.File // all processes append to them, so the journal has their deliveries in order
@@ -54,7 +55,7 @@ type bed struct {
 func newBed(t *testing.T) *bed {
 	ctx, folder := t.Context(), t.TempDir()
 	b := &bed{t: t, random: rand.New(rand.NewPCG(extent.Seed(t), 0)), judge: newJudge(), crew: map[string]*[2]*child.Process{reader: {}, relay: {}}}
-	b.released = must(child.BuildWith(ctx, release, folder, "process_test.go"))
+	b.released = must(child.BuildWith(ctx, must(release.Last(ctx)), folder, "process_test.go"))
 	server := must(embedpg.Start(ctx, embedpg.Config{Own: true}))
 	t.Cleanup(func() { server.Stop() })
 	conn := must(pgx.Connect(ctx, server.DSN))
@@ -86,7 +87,7 @@ func (b *bed) exec(sql string, args ...any) { must(b.pool.Exec(b.t.Context(), sq
 func (b *bed) start(j job) *child.Process {
 	j.DSN, j.Seed = b.pool.Config().ConnString(), b.random.Uint64()
 	program := os.Args[0]
-	if j.Role == release {
+	if j.Role == lastRelease {
 		program = b.released
 	}
 	command := child.Command(b.t.Context(), program, child.JSON(jobVariable, j))

@@ -1,7 +1,7 @@
 // Package streams tests Postgres as the broker, with random producers and faults.
 //
 // Producers overlap, roll back, and keep transactions open for most of a run. They insert into a topic, and append events for
-// it to the outbox. Readers and relays are processes that are killed, frozen and cut off. An earlier release and watermill-sql's
+// it to the outbox. Readers and relays are processes that are killed, frozen and cut off. The last release and watermill-sql's
 // subscriber take groups over. The judge compares what the producers have noted with what the readers have handled:
 //
 //   - Each group gets every committed message and no other, also while older transactions are open.

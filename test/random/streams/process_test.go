@@ -42,7 +42,7 @@ const (
 const (
 	relay        = "relay"
 	reader       = "reader"
-	release      = "cbfb85d0"
+	lastRelease  = "last-release"
 	watermillSQL = "watermill-sql"
 )
 

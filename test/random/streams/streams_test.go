@@ -50,7 +50,7 @@ func TestStreams_LoseReorderAndDoubleNothing(t *testing.T) {
 		random := rand.New(rand.NewPCG(b.random.Uint64(), 0))
 		producers.Go(func() { b.produce(producing, fmt.Sprint(i), random) })
 	}
-	guests := []string{release, watermillSQL}
+	guests := []string{lastRelease, watermillSQL}
 	for _, guest := range guests {
 		b.takeOver(guest, b.hold("brief"))
 	}
@@ -111,7 +111,7 @@ func (b *bed) takeOver(role string, oldest *transaction) {
 
 // visit lets a guest compete with our readers.
 func (b *bed) visit() {
-	guest := b.start(job{Role: pick(b.random, release, watermillSQL)})
+	guest := b.start(job{Role: pick(b.random, lastRelease, watermillSQL)})
 	pause(b.random, 2*lease)
 	guest.End(syscall.SIGKILL)
 }

@@ -8,27 +8,30 @@ import (
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/store"
+	"github.com/oncebox/oncebox/test/random/rig/release"
 )
 
-// buildWith compiles the program with a release's code.
-func buildWith(t *testing.T, release string) (binary string) {
+// buildReleased compiles the program with the code of the last release.
+func buildReleased(t *testing.T) (binary string) {
 	t.Helper()
-	binary, err := child.BuildWith(t.Context(), release, t.TempDir(), "program_test.go", "shop_test.go")
+	last, err := release.Last(t.Context())
+	require.NoError(t, err)
+	binary, err = child.BuildWith(t.Context(), last, t.TempDir(), "program_test.go", "shop_test.go")
 	require.NoError(t, err)
 	return binary
 }
 
 func TestRebuild_ThatAReleaseHasBegunGoesOn(t *testing.T) {
 	t.Parallel()
-	released, r := buildWith(t, "d158059e"), role{Name: billing, Publishes: true}
+	released, r := buildReleased(t), role{Name: billing, Publishes: true}
 	for _, name := range []string{"NATS", "Postgres"} {
 		t.Run("through an upgrade and a rollback/"+name, func(t *testing.T) { takeTurns(setup(t, settings[name]), released, r) })
 	}
 	t.Run("without events for dropped letters", func(t *testing.T) {
 		b := setup(t, onPostgres)
 		b.spawnFrom(released, r, rebuildOf(r)).kill()
-		for _, one := range b.leaveLetters(r) {
-			require.NoError(t, roles.Of(b.store).Repairs.DropLetter(t.Context(), store.LetterOrder{Letter: one.ID, Who: "ann", Why: "paid by hand"}))
+		for _, letter := range b.leaveLetters(r) {
+			require.NoError(t, roles.Of(b.store).Repairs.DropLetter(t.Context(), store.LetterOrder{Letter: letter.ID, Who: "ann", Why: "paid by hand"}))
 		}
 		b.start(rebuildOf(r)).says("rebuild has caught up")
 		b.handlesFrom(rebuilt, 1)

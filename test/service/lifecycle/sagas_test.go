@@ -135,7 +135,7 @@ func (b *bed) reach(status store.SagaStatus, count int) {
 
 func TestSaga_GoesOnBetweenTwoReleases(t *testing.T) {
 	t.Parallel()
-	released, ours := buildWith(t, "d158059e"), os.Args[0]
+	released, ours := buildReleased(t), os.Args[0]
 	for name, by := range map[string][2]string{"an upgrade of the saga": {released, ours}, "a rollback of the saga": {ours, released}} {
 		t.Run(name+", and the reverse for its receiver", func(t *testing.T) {
 			b, r := setup(t, onNATS), seller(day, day)

@@ -1,4 +1,4 @@
-// Command earlier is a relay on Kafka that compiles with each release. Its arguments are the database's address, the file with its
+// Command earlier is a relay on Kafka that is built with the last release. Its arguments are the database's address, the file with its
 // password, and Kafka's address, user and password.
 package main
 
@@ -61,9 +61,9 @@ func relay(database, passwordFile, broker string, login scram.Auth) error {
 	}
 	defer to.Close()
 	slog.SetDefault(slog.New(slog.DiscardHandler))
-	one, err := outbox.NewRelay(st, to, outbox.RelayConfig{LeaseFor: time.Second, PageMessages: 50, PollMax: 50 * time.Millisecond})
+	released, err := outbox.NewRelay(st, to, outbox.RelayConfig{LeaseFor: time.Second, PageMessages: 50, PollMax: 50 * time.Millisecond})
 	if err != nil {
 		return err
 	}
-	return one.Run(ctx)
+	return released.Run(ctx)
 }
