@@ -81,6 +81,18 @@ func TestChanged_RunsWhatAChangeCanAffect(t *testing.T) {
 	}
 }
 
+func TestChanged_CompilesTheProgramsOfTheLastRelease(t *testing.T) {
+	t.Parallel()
+	g, err := wholeGraph()
+	require.NoError(t, err)
+	for _, file := range []string{"service.go", "saga/advance.go", "store/redis/doc.go"} {
+		p := newPlan()
+		p.addChange(treeOf(t), g, change{files: []string{file}})
+		require.Contains(t, p.choices, "test/compat/programs", file)
+		require.Contains(t, p.choices["test/compat/programs"].tests, "TestPrograms_Compile", file)
+	}
+}
+
 func TestChanged_TheLibrarysGoroutinesAreRaced(t *testing.T) {
 	t.Parallel()
 	g, err := wholeGraph()

@@ -41,7 +41,10 @@ var (
 		packages: `. broker/... dedup/... migrations internal/... store store/internal/... store/memory store/storetest store/postgres/internal/...
 			consumer consumer/internal/... consumer/loop consumer/nats outbox outbox/sink/jetstream saga health`,
 	}
-	repo  = &layer{name: "repo", packages: "test/repo test/layers", programs: []programs.Program{programs.Git}}
+	repo = &layer{ // it runs for every change
+		name: "repo", packages: "test/repo test/layers", programs: []programs.Program{programs.Git},
+		guests: map[string]string{"test/compat/programs": "TestPrograms_Compile TestPorts_AreInTheChangelog"},
+	}
 	tools = &layer{ // the tests of what tests and benchmarks are made with
 		name: "tools", servers: allServers, programs: forAll,
 		packages: `internal/testing/... test/env/... test/kit/... test/compat/tiers test/compat/upgrade/... test/measure/... test/mutants test/partitions`,
@@ -113,7 +116,10 @@ var layers = []*layer{
 		packages: "test/operations/session test/operations/monitoring test/operations/console test/operations/quickstart test/http/clients test/measure/limits",
 		guests:   map[string]string{"cmd/oncebox": "TestDocs_ TestOperations_ TestSizing_ TestKubernetes_ TestDesign_(IsPutInto|Examples)", "examples": "TestFirst_"},
 	},
-	{name: "examples", servers: allServers, programs: append([]programs.Program{programs.MongoDB}, forBrokers...), packages: "examples/..."},
+	{
+		name: "examples", servers: allServers, programs: append([]programs.Program{programs.MongoDB, programs.Git}, forBrokers...),
+		packages: "examples/... test/compat/programs",
+	},
 	{name: "oldest", servers: allBrokers + " sqs", programs: forBrokers, packages: "test/compat/oldest"},
 	{name: "release", programs: []programs.Program{programs.Git}, packages: "test/compat/release"},
 	repo,
@@ -207,7 +213,8 @@ var shortForms = map[string]string{
 
 	// These wait for a change of their own, of their subject, or of what they read. `make vet` compiles them.
 	"test/env": "", "test/kit/browser": "", "test/faults/cluster": "", "test/faults/surroundings": "", "test/operations/session": "",
-	"test/compat/layouts": "", "test/compat/oldest": "", "test/compat/release": "", "examples/dynamodb": "", "test/random/streams": "",
+	"test/compat/layouts": "", "test/compat/oldest": "", "test/compat/programs": "", "test/compat/release": "",
+	"examples/dynamodb": "", "test/random/streams": "",
 	"test/measure/bench": "", "test/measure/sinks": "", "test/measure/console": "", "test/measure/growth": "", "test/measure/sweep": "",
 	"test/measure/stores": "", "test/measure/peers/consume": "", "test/measure/peers/flow": "", "test/measure/peers/relay": "",
 	"test/measure/peers/saga": "",
@@ -229,8 +236,11 @@ const (
 
 var (
 	// alone kill by the clock, which is more work the longer it takes, or wait for MongoDB, which yields its core after each
-	// command. Beside other tests, they take two or three times as long in full.
-	alone = []string{"store/mongodb", "test/faults/crash", "test/faults/cluster", "test/random/order", "examples/orders", "test/compat/oldest"}
+	// command. Beside other tests, they take two or three times as long in full. The examples of the last release would also
+	// share a table of DynamoDB with ours.
+	alone = []string{
+		"store/mongodb", "test/faults/crash", "test/faults/cluster", "test/random/order", "examples/orders", "test/compat/oldest", "test/compat/programs",
+	}
 	// slowest start first, so that no core is idle at the end.
 	slowest = []string{
 		"test/e2e", "test/random/world", "store/postgres", "cmd/oncebox", "outbox", "consumer", "test/faults/crash", "test/service", "store/dynamodb", "store/redis",
