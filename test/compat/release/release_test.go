@@ -58,9 +58,9 @@ var _, _ = oncebox.Config{}, redis.Config{}
 
 func main() {
 	built, _ := debug.ReadBuildInfo()
-	for _, one := range built.Deps {
-		if strings.HasPrefix(one.Path, "github.com/oncebox/") {
-			fmt.Println(one.Path, one.Version)
+	for _, dependency := range built.Deps {
+		if strings.HasPrefix(dependency.Path, "github.com/oncebox/") {
+			fmt.Println(dependency.Path, dependency.Version)
 		}
 	}
 }
@@ -70,6 +70,7 @@ func TestRelease_IsFetchedByItsNumberAndRuns(t *testing.T) {
 	t.Parallel()
 	const version = "v1.99.0"
 	clone := scratchClone(t)
+	clone.run(t, `echo '- {break: Gone, old: Gone, new: Come}' >>test/compat/programs/ports.yaml`)
 	clone.run(t, `awk '{ print } $0 == "## Unreleased" { print "\n* A change." }' CHANGELOG.md >text; mv text CHANGELOG.md; git commit --quiet --all --message change`)
 	said := clone.run(t, "make release VERSION="+version)
 	require.Contains(t, said, "git push --atomic")
@@ -77,7 +78,9 @@ func TestRelease_IsFetchedByItsNumberAndRuns(t *testing.T) {
 	require.ElementsMatch(t, strings.Fields(strings.ReplaceAll("V consumer/sqs/V store/mongodb/V store/redis/V store/dynamodb/V cmd/mongodb/V cmd/redis/V cmd/dynamodb/V", "V", version)),
 		strings.Fields(clone.run(t, "git tag --points-at HEAD")))
 	require.Regexp(t, `\n## Unreleased\n\n## `+version+`, schema version \d\d\n\n\* A change`, clone.run(t, "cat CHANGELOG.md"))
-	clone.run(t, `go test -count=1 -run 'TestPins_|TestReleased_' ./test/repo`)
+	require.Regexp(t, `(?m)^RELEASES := .+ `+version+`$`, clone.run(t, "cat Makefile"))
+	require.NotRegexp(t, `(?m)^[^#]`, clone.run(t, "cat test/compat/programs/ports.yaml"))
+	clone.run(t, `go test -count=1 -run TestPins_ ./test/repo`)
 
 	modules := clone.run(t, "go env GOMODCACHE")
 	user := shell{t.TempDir(), []string{
@@ -106,8 +109,8 @@ func TestRelease_RefusesAMistakeAndChangesNothing(t *testing.T) {
 		"make release":                                     "VERSION is a number",
 		"make release VERSION=1.99.0":                      "VERSION is a number",
 		"make release VERSION=v2.0.0":                      "VERSION is a number",
-		"make release VERSION=v0.6.0":                      "is not after the last release",
-		"make release VERSION=v0.5.10":                     "is not after the last release",
+		"make release VERSION=v0.7.0":                      "is not after the last release",
+		"make release VERSION=v0.6.10":                     "is not after the last release",
 		"GOFLAGS=-nosuchflag make release VERSION=v1.99.0": "nosuchflag|nothing under Unreleased",
 	} {
 		before := clone.run(t, state)
@@ -135,7 +138,7 @@ func TestRelease_OfEarlierCommitsGetsItsTags(t *testing.T) {
 	clone.run(t, "git tag --delete v0.4.0; make release/earlier")
 	require.Contains(t, clone.run(t, "make release/earlier"), "made 0 tags")
 	commits := strings.Fields(clone.run(t, `sed -n 's/^RELEASES := //p' Makefile`))
-	for i, tag := range strings.Fields("v0.1.0 v0.2.0 store/redis/v0.3.0 consumer/sqs/v0.4.0 cmd/mongodb/v0.5.0 v0.6.0") {
+	for i, tag := range strings.Fields("v0.1.0 v0.2.0 store/redis/v0.3.0 consumer/sqs/v0.4.0 cmd/mongodb/v0.5.0 v0.6.0 v0.7.0") {
 		require.Equal(t, clone.run(t, "git rev-parse "+commits[i]), clone.run(t, "git rev-parse "+tag), tag)
 	}
 	require.Empty(t, clone.run(t, "git tag --list 'cmd/*/v0.3.0' '*/v0.2.0'"), "those modules did not exist, or could not be installed")
