@@ -1,4 +1,4 @@
-package doctor_test
+package doctor
 
 import (
 	"fmt"
@@ -10,14 +10,11 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/doctor"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 )
-
-const day = 24 * time.Hour
 
 // bed is a store to plant faults in.
 type bed struct {
@@ -55,7 +52,7 @@ func (b *bed) later(by time.Duration) {
 var ofTheServer = []string{"not-durable", "connections-scarce", "locks-scarce", "replication-slot", "wraparound"}
 
 // facts are gathered in sessions of their own. settle changes how they are opened.
-func (b *bed) facts(settle ...func(*pgxpool.Config)) doctor.Facts {
+func (b *bed) facts(settle ...func(*pgxpool.Config)) Facts {
 	b.Helper()
 	config, err := pgxpool.ParseConfig(b.db.DSN)
 	require.NoError(b, err)
@@ -67,21 +64,21 @@ func (b *bed) facts(settle ...func(*pgxpool.Config)) doctor.Facts {
 	defer pool.Close()
 	st, err := postgres.New(pool, postgres.Config{Schema: b.db.Schema})
 	require.NoError(b, err)
-	facts, err := doctor.Gather(b.Context(), pool, st, migrations.Options{Schema: b.db.Schema})
+	facts, err := Gather(b.Context(), pool, st, migrations.Options{Schema: b.db.Schema})
 	require.NoError(b, err)
 	return facts
 }
 
 // examine runs the whole doctor.
-func (b *bed) examine(settle ...func(*pgxpool.Config)) []doctor.Finding {
+func (b *bed) examine(settle ...func(*pgxpool.Config)) []Finding {
 	b.Helper()
-	return doctor.Diagnose(b.facts(settle...))
+	return Diagnose(b.facts(settle...))
 }
 
 // ownFindings are those that the test is about.
-func (b *bed) ownFindings(settle ...func(*pgxpool.Config)) []doctor.Finding {
+func (b *bed) ownFindings(settle ...func(*pgxpool.Config)) []Finding {
 	b.Helper()
-	return slices.DeleteFunc(b.examine(settle...), func(one doctor.Finding) bool { return slices.Contains(ofTheServer, one.Rule) })
+	return slices.DeleteFunc(b.examine(settle...), func(one Finding) bool { return slices.Contains(ofTheServer, one.Rule) })
 }
 
 // finds runs the whole doctor and expects the rule to find the subject, and no other rule anything. What is planted may be

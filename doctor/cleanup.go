@@ -17,8 +17,8 @@ const manyClaims = 10_000_000
 
 func cleanupChecks() []check {
 	return []check{
-		{Rule{
-			Name: "never-swept", Severity: Wrong,
+		{Finding{
+			Rule: "never-swept", Severity: Wrong,
 			Means:  "The store has never been swept, so claims are never deleted",
 			Hurts:  "The store grows without bound, and becomes slower and more expensive",
 			Remedy: "Run a consumer.Sweeper in one of the services, or " + repair.Mention(repair.Sweep{}) + " every hour",
@@ -32,8 +32,8 @@ func cleanupChecks() []check {
 				}
 			}
 		}},
-		{Rule{
-			Name: "sweeper-stopped", Severity: Risky,
+		{Finding{
+			Rule: "sweeper-stopped", Severity: Risky,
 			Means:  "The sweeper has stopped, or does not finish its passes",
 			Hurts:  "Expired rows are not deleted, so the store keeps growing",
 			Remedy: "Check that a Sweeper is running, and read its log. If it never finishes a pass, raise its Budget or lower its Pause",
@@ -44,8 +44,8 @@ func cleanupChecks() []check {
 				}
 			}
 		}},
-		{Rule{
-			Name: "consumer-behind", Severity: Risky,
+		{Finding{
+			Rule: "consumer-behind", Severity: Risky,
 			Means:  "A consumer is behind by more than half its Retention, or has received no message for that long",
 			Hurts:  "The claims that its backlog needs are close to expiry. The sweeper delays their deletion by at most its Outage setting, and the store grows meanwhile",
 			Remedy: "Start the consumer, or run more processes. If it was removed, run " + repair.Mention(repair.RetireConsumer{}) + ". If it is idle, ignore this",
@@ -62,8 +62,8 @@ func cleanupChecks() []check {
 				}
 			}
 		}},
-		{Rule{
-			Name: "dead-rows", Severity: Risky,
+		{Finding{
+			Rule: "dead-rows", Severity: Risky,
 			Means:  "A table has more dead rows than live rows",
 			Hurts:  "Autovacuum is too slow or is blocked, so the table takes twice the space and gets slower",
 			Remedy: "Look for open transactions (long-transaction, replication-slot); lower autovacuum_vacuum_cost_delay",
@@ -75,8 +75,8 @@ func cleanupChecks() []check {
 				}
 			}
 		}},
-		{Rule{
-			Name: "random-keys", Severity: Advice,
+		{Finding{
+			Rule: "random-keys", Severity: Advice,
 			Means:  "The table of claims without a stable time is large",
 			Hurts:  "Each claim touches a different page, which is written to the WAL in full after each checkpoint: up to 7 kB per message",
 			Remedy: "Use consumer.WithTime if messages carry a time that is the same on each retry. Set checkpoint_timeout to 15 to 30 minutes, and max_wal_size to match",
@@ -85,12 +85,12 @@ func cleanupChecks() []check {
 }
 
 func randomKeys(f Facts, find finder) {
-	if f.Untimed < manyClaims {
+	if f.untimed < manyClaims {
 		return
 	}
 	for _, one := range f.current() {
 		if one.Settings.Path == "transactional" && !one.Settings.StableTime && one.Settings.Answers == "" { // an endpoint has records instead
-			find("inbox", "about %d million claims, checkpoint_timeout is %s s", f.Untimed/1_000_000, f.Server.Settings["checkpoint_timeout"])
+			find("inbox", "about %d million claims, checkpoint_timeout is %s s", f.untimed/1_000_000, f.server.Settings["checkpoint_timeout"])
 			return
 		}
 	}

@@ -13,32 +13,32 @@ import (
 
 func connectionChecks() []check {
 	return []check{
-		{Rule{
-			Name: "pool-below-concurrency", Severity: Risky,
+		{Finding{
+			Rule: "pool-below-concurrency", Severity: Risky,
 			Means:  "The consumers of a process handle more messages at once than its pool has connections",
 			Hurts:  "Messages wait for a connection, miss their ack deadline and are redelivered",
 			Remedy: "Raise MaxConns to one connection per concurrent message, plus some for the rest of the program",
 		}, poolBelowConcurrency},
-		{Rule{
-			Name: "pooler-prepares", Severity: Risky,
+		{Finding{
+			Rule: "pooler-prepares", Severity: Risky,
 			Means:  "Services use named prepared statements, and a probe shows that the pooler does not support them",
 			Hurts:  "Queries fail intermittently, whenever they run on a connection that has not prepared the statement",
 			Remedy: "Add default_query_exec_mode=exec to the services' connection string, or use PgBouncer 1.21 or newer with max_prepared_statements",
 		}, poolerPrepares},
-		{Rule{
-			Name: "isolation", Severity: Risky,
+		{Finding{
+			Rule: "isolation", Severity: Risky,
 			Means:  "The default isolation level is stricter than READ COMMITTED",
 			Hurts:  "Handlers still run in READ COMMITTED, unless they ask for more. Handler code that relies on the stricter level is not protected",
 			Remedy: "Set Isolation for the consumers and endpoints that need it, or make handlers lock the rows that they read (SELECT … FOR UPDATE). Then reset default_transaction_isolation for the services' role",
 		}, func(f Facts, find finder) {
-			f.Server.settings("default_transaction_isolation", func(subject, value string) {
+			f.server.settings("default_transaction_isolation", func(subject, value string) {
 				if value == "repeatable read" || value == "serializable" {
 					find(subject, "default_transaction_isolation is %s", value)
 				}
 			})
 		}},
-		{Rule{
-			Name: "connections-scarce", Severity: Risky,
+		{Finding{
+			Rule: "connections-scarce", Severity: Risky,
 			Means:  "The server has hardly any connections left",
 			Hurts:  "New processes, such as those of a deployment, may be unable to connect",
 			Remedy: "Use smaller pools, add PgBouncer, or raise max_connections",
@@ -47,28 +47,28 @@ func connectionChecks() []check {
 				find("", "%d of %d are open", open, most)
 			}
 		}},
-		{Rule{
-			Name: "locks-scarce", Severity: Risky,
+		{Finding{
+			Rule: "locks-scarce", Severity: Risky,
 			Means:  "The server's shared lock table is more than half full",
 			Hurts:  "When it is full, every transaction that needs a lock fails, including those of other programs",
 			Remedy: "Raise max_locks_per_transaction, which needs a restart. Until then, lower the subscribers' Batch",
 		}, func(f Facts, find finder) {
-			if taken, room := f.Server.Locks, f.Server.MaxLocks; taken > room/2 {
+			if taken, room := f.server.Locks, f.server.MaxLocks; taken > room/2 {
 				find("", "%d of about %d are taken", taken, room)
 			}
 		}},
-		{Rule{
-			Name: "connect-timeout-missing", Severity: Risky,
+		{Finding{
+			Rule: "connect-timeout-missing", Severity: Risky,
 			Means:  "The connection string lists several servers but has no connect_timeout",
 			Hurts:  "If the first host hangs, each new connection waits two minutes for it, so no messages are handled even after a failover",
 			Remedy: "Add connect_timeout=3 to the connection string, here and in the services",
 		}, func(f Facts, find finder) {
-			if f.Address.Servers > 1 && f.Address.ConnectTimeout == 0 {
-				find("", "the connection string lists %d servers and has no connect_timeout", f.Address.Servers)
+			if f.address.Servers > 1 && f.address.ConnectTimeout == 0 {
+				find("", "the connection string lists %d servers and has no connect_timeout", f.address.Servers)
 			}
 		}},
-		{Rule{
-			Name: "clock-skew", Severity: Risky,
+		{Finding{
+			Rule: "clock-skew", Severity: Risky,
 			Means:  "The clock of a service differs from the database's",
 			Hurts:  "Signed webhook timestamps are refused, stable times fall on the wrong day, and logs cannot be compared. Claims use only the database's clock",
 			Remedy: "Synchronize both machines with a time server (chrony)",
@@ -84,7 +84,7 @@ func connectionChecks() []check {
 
 // poolerPrepares also fires when there are no reports, because affected services cannot write any.
 func poolerPrepares(f Facts, find finder) {
-	if !f.Address.ForgetsStatements {
+	if !f.address.ForgetsStatements {
 		return
 	}
 	reports := f.current()

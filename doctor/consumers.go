@@ -12,14 +12,14 @@ import (
 
 func consumerChecks() []check {
 	return []check{
-		{Rule{
-			Name: "consumer-renamed", Severity: Risky,
+		{Finding{
+			Rule: "consumer-renamed", Severity: Risky,
 			Means:  "A consumer has stopped reporting, and one with a similar name has appeared",
 			Hurts:  "Claims belong to a consumer's name, so after a rename a redelivered message takes effect again",
 			Remedy: "Restore the old name; its claims still exist. If these are different consumers, ignore this",
 		}, consumerRenamed},
-		{Rule{
-			Name: "path-changed", Severity: Advice,
+		{Finding{
+			Rule: "path-changed", Severity: Advice,
 			Means:  "A consumer of messages has switched between transactional and leased",
 			Hurts:  "The two share no claims, so a message from before the switch takes effect again if it is redelivered",
 			Remedy: "Switch back, and drain its queue first. Replay nothing from before the switch",
@@ -37,8 +37,8 @@ func consumerChecks() []check {
 				}
 			}
 		}},
-		{Rule{
-			Name: "timestamps-missing", Severity: Advice,
+		{Finding{
+			Rule: "timestamps-missing", Severity: Advice,
 			Means:  "A consumer's messages have no timestamp, and its old claims are swept",
 			Hurts:  "A duplicate that comes after its claim is gone counts as new, and takes effect again",
 			Remedy: "Have the producer set timestamps, or set Stamp to a function that returns a message's time",
@@ -51,8 +51,8 @@ func consumerChecks() []check {
 				}
 			}
 		}},
-		{Rule{
-			Name: "observing-for-long", Severity: Advice,
+		{Finding{
+			Rule: "observing-for-long", Severity: Advice,
 			Means:  "A consumer has been in observe mode for over a month",
 			Hurts:  "Duplicates are not blocked",
 			Remedy: "See what it would have blocked (oncebox_observed_total), then set Mode to dedup.Enforce",
@@ -63,8 +63,8 @@ func consumerChecks() []check {
 				}
 			}
 		}},
-		{Rule{
-			Name: "answers-in-clear", Severity: Risky,
+		{Finding{
+			Rule: "answers-in-clear", Severity: Risky,
 			Means:  "Full answers are stored unencrypted",
 			Hurts:  "Any personal data in them is exposed in every backup and to every reader of the table",
 			Remedy: "Set Encryption on the store or on Answers (`oncebox keyset new`, consumer/sealed), or store less with Answers.Policy",

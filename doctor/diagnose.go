@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// check is a rule and the function that detects it.
+// check is a rule, as a finding without a subject, and the function that detects it.
 type check struct {
-	Rule
+	Finding
 	look func(f Facts, find finder)
 }
 
@@ -26,17 +26,6 @@ func storeChecks() []check {
 		schemaChecks(), retentionChecks(), transactionalChecks(), leaseChecks(), connectionChecks(),
 		consumerChecks(), cleanupChecks(), keptChecks(), troubleChecks(), outboxChecks(),
 	)
-}
-
-// Rules returns the rules that [Diagnose] checks, most severe first.
-func Rules() []Rule {
-	all := checks()
-	rules := make([]Rule, len(all))
-	for i, one := range all {
-		rules[i] = one.Rule
-	}
-	slices.SortStableFunc(rules, func(a, b Rule) int { return rank(a.Severity) - rank(b.Severity) })
-	return rules
 }
 
 // Diagnose checks facts against all rules and returns the findings, most severe first, or nil if there are none.
@@ -67,4 +56,4 @@ func Sort(findings []Finding) {
 	slices.SortStableFunc(findings, func(a, b Finding) int { return cmp.Compare(rank(a.Severity), rank(b.Severity)) })
 }
 
-func rank(severity Severity) int { return slices.Index(Severities(), severity) }
+func rank(severity Severity) int { return slices.Index([]Severity{Wrong, Risky, Advice}, severity) }

@@ -5,7 +5,7 @@
 //	for _, finding := range doctor.Diagnose(facts) { … }
 //
 // [Gather] only reads, and takes a few milliseconds at any table size. [Diagnose] evaluates the facts without I/O.
-// Each [Finding] has a severity, a description and a remedy. [Rules] and docs/doctor.md list the checks. Package
+// Each [Finding] has a severity, a description and a remedy. docs/doctor.md lists the checks. Package
 // doctor/source checks Go source code.
 //
 // An empty result rules out only these mistakes. The doctor cannot always detect a missing unique constraint on a

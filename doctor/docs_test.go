@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -21,7 +22,9 @@ func TestDocs_ListWhatIsLookedFor(t *testing.T) {
 	content, err := os.ReadFile(page)
 	require.NoError(t, err)
 	lists := regexp.MustCompile("(?m)(^\\* `.*\n)+")
-	expected := []string{listOf(doctor.Rules()), listOf(source.Rules())}
+	found, err := source.Scan("source/testdata/...") // its tests show that these break every rule
+	require.NoError(t, err)
+	expected := []string{listOf(doctor.Rules()), listOf(slices.CompactFunc(found, func(a, b doctor.Finding) bool { return a.Rule == b.Rule }))}
 	if os.Getenv("ONCEBOX_UPDATE") != "" {
 		next := 0
 		content = lists.ReplaceAllFunc(content, func([]byte) []byte {
@@ -33,10 +36,10 @@ func TestDocs_ListWhatIsLookedFor(t *testing.T) {
 	require.Equal(t, expected, lists.FindAllString(string(content), -1), "if that is meant, run the test with ONCEBOX_UPDATE=1")
 }
 
-func listOf(rules []doctor.Rule) string {
+func listOf(rules []doctor.Finding) string {
 	var rows strings.Builder
 	for _, one := range rules {
-		fmt.Fprintf(&rows, "* `%s` (%s): %s.\n", one.Name, one.Severity, one.Means)
+		fmt.Fprintf(&rows, "* `%s` (%s): %s.\n", one.Rule, one.Severity, one.Means)
 	}
 	return rows.String()
 }

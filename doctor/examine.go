@@ -88,15 +88,15 @@ WHERE session.datid IS NULL AND sender.state IS DISTINCT FROM 'backup'
 HAVING current_setting('synchronous_standby_names') = '' OR current_setting('synchronous_commit') = 'local'`
 
 // examine collects the facts about the server of the store in schema.
-func examine(ctx context.Context, conn *pgx.Conn, schema string) (Server, error) {
+func examine(ctx context.Context, conn *pgx.Conn, schema string) (serverFacts, error) {
 	q := &questions{conn: conn}
 	inbox := pgx.Identifier{schema, "inbox"}.Sanitize()
-	server := Server{
+	server := serverFacts{
 		Settings:     make(map[string]string),
-		Roles:        ask(ctx, q, pgx.RowToStructByPos[RoleSetting], roleSettings, settings, inbox),
-		Transactions: ask(ctx, q, pgx.RowToStructByPos[Transaction], openTransactions),
-		Prepared:     ask(ctx, q, pgx.RowToStructByPos[Prepared], preparedTransactions),
-		Slots:        ask(ctx, q, pgx.RowToStructByPos[Slot], unreadSlots),
+		Roles:        ask(ctx, q, pgx.RowToStructByPos[roleSetting], roleSettings, settings, inbox),
+		Transactions: ask(ctx, q, pgx.RowToStructByPos[openTransaction], openTransactions),
+		Prepared:     ask(ctx, q, pgx.RowToStructByPos[preparedTransaction], preparedTransactions),
+		Slots:        ask(ctx, q, pgx.RowToStructByPos[replicationSlot], unreadSlots),
 		Unvacuumed:   ask(ctx, q, pgx.RowTo[string], unvacuumedTables, schema),
 		Unkeyed:      ask(ctx, q, pgx.RowTo[string], unkeyedTables, schema),
 	}

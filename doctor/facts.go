@@ -21,25 +21,18 @@ type Facts struct {
 	Reports []store.Reported
 	// lately has one for each consumer and its settings, also of the processes that have ended within a day.
 	lately []store.Reported
-	// Overview and Outbox are the state of the store and of its outbox.
+	// Overview is the state of the store.
 	Overview store.Overview
-	Outbox   store.OutboxState
-	// Deferrals are the consumers' deferred messages.
-	Deferrals []store.Deferrals
-	// Restored reports whether the outbox was copied from another server, in which case relays refuse it.
-	Restored bool
-	// Ungranted lists the roles that lack some of the privileges for their apparent use.
-	Ungranted []store.Ungranted
-	// Kept lists the rows that no retention removes, by kind.
-	Kept []Kept
-	// StreamWaits lists the groups for which a sweeper keeps rows of streams beyond their time limit.
-	StreamWaits []store.StreamWait
-	// Untimed is the estimated number of claims without a stable time.
-	Untimed int64
-	// Server describes the Postgres server.
-	Server Server
-	// Address describes the doctor's connection string. Services usually have the same one.
-	Address Address
+
+	outbox      store.OutboxState
+	deferrals   []store.Deferrals
+	restored    bool // the outbox was copied from another server, so relays refuse it
+	ungranted   []store.Ungranted
+	kept        []keptRows // rows that no retention removes
+	streamWaits []store.StreamWait
+	untimed     int64 // estimated number of claims without a stable time
+	server      serverFacts
+	address     addressFacts // the doctor's own, which services usually share
 
 	lateEffects []triage.Need
 	pauses      triage.Pauses
@@ -53,8 +46,8 @@ type Facts struct {
 // leftOut is a rule that can't be checked, with what the store lacks for it.
 type leftOut struct{ rule, lacks string }
 
-// Address holds the properties of a connection string that the checks use.
-type Address struct {
+// addressFacts holds the properties of a connection string that the checks use.
+type addressFacts struct {
 	// Servers is the number of servers listed.
 	Servers int
 	// ConnectTimeout is the timeout for each server, or zero if none is set.
@@ -64,19 +57,19 @@ type Address struct {
 	ForgetsStatements bool
 }
 
-// Server holds the settings and state of a Postgres server, as seen from the store's database.
-type Server struct {
+// serverFacts holds the settings and state of a Postgres server, as seen from the store's database.
+type serverFacts struct {
 	// Settings holds the checked settings by name, in the server's units, as a new session of the doctor's role sees
 	// them.
 	Settings map[string]string
 	// Roles lists overrides of those settings for roles that can write to the store.
-	Roles []RoleSetting
+	Roles []roleSetting
 	// Transactions are the oldest open transactions in this database.
-	Transactions []Transaction
+	Transactions []openTransaction
 	// Prepared are the oldest two-phase transactions that await a commit or rollback.
-	Prepared []Prepared
+	Prepared []preparedTransaction
 	// Slots are the inactive replication slots.
-	Slots []Slot
+	Slots []replicationSlot
 	// Unvacuumed are tables of the store for which autovacuum is off.
 	Unvacuumed []string
 	// Unkeyed lists tables outside the store that receive inserts and have no unique constraint, except on IDs that
@@ -95,11 +88,11 @@ type Server struct {
 	asynchronous int64
 }
 
-// RoleSetting is a setting that a role has in this database.
-type RoleSetting struct{ Role, Name, Value string }
+// roleSetting is a setting that a role has in this database.
+type roleSetting struct{ Role, Name, Value string }
 
-// Transaction is an open transaction. Its query is omitted, because queries may contain payloads.
-type Transaction struct {
+// openTransaction is an open transaction. Its query is omitted, because queries may contain payloads.
+type openTransaction struct {
 	// PID is the backend's process ID, and Application is the client's application_name, truncated.
 	PID         int32
 	Application string
@@ -109,14 +102,14 @@ type Transaction struct {
 	ChangedAt time.Time
 }
 
-// Prepared is a two-phase transaction, identified by its transaction ID.
-type Prepared struct {
+// preparedTransaction is a two-phase transaction, identified by its transaction ID.
+type preparedTransaction struct {
 	Transaction string
 	Since       time.Time
 }
 
-// Slot is a replication slot, with the bytes of WAL that are kept for it.
-type Slot struct {
+// replicationSlot is a replication slot, with the bytes of WAL that are kept for it.
+type replicationSlot struct {
 	Name string
 	Kept int64
 }

@@ -19,43 +19,25 @@ const (
 	Advice Severity = "advice"
 )
 
-// Severities returns all severities, most severe first.
-func Severities() []Severity { return []Severity{Wrong, Risky, Advice} }
-
-// Rule describes a problem that the doctor checks for.
-type Rule struct {
-	// Name is the rule's stable identifier.
-	Name string `json:"name"`
-	// Severity is how serious the problem is.
-	Severity Severity `json:"severity"`
-	// Means describes the problem in general terms.
-	Means string `json:"means"`
-	// Hurts describes the consequences.
-	Hurts string `json:"hurts"`
-	// Remedy describes the fix.
-	Remedy string `json:"remedy"`
-}
-
-// Finding is one violation of a [Rule].
+// Finding is one violation of a rule.
 type Finding struct {
-	// Rule and Severity are the name and severity of the rule.
+	// Rule is the rule's stable name, and Severity says how serious the problem is.
 	Rule     string   `json:"rule"`
 	Severity Severity `json:"severity"`
 	// Subject is the affected consumer, setting, table or source position. It is empty for the store as a whole.
 	Subject string `json:"subject"`
 	// Found describes this violation, with the observed values.
 	Found string `json:"found"`
-	// Hurts and Remedy are copied from the rule.
+	// Means describes the problem in general terms, Hurts its consequences, and Remedy the fix.
+	Means  string `json:"-"`
 	Hurts  string `json:"hurts"`
 	Remedy string `json:"remedy"`
 }
 
-// At returns a finding of r for subject. Its Found is formatted as by [fmt.Sprintf].
-func (r Rule) At(subject, format string, args ...any) Finding {
-	return Finding{
-		Rule: r.Name, Severity: r.Severity, Subject: subject, Found: fmt.Sprintf(format, args...),
-		Hurts: r.Hurts, Remedy: r.Remedy,
-	}
+// At returns a copy of f about subject. Its Found is formatted as by [fmt.Sprintf].
+func (f Finding) At(subject, format string, args ...any) Finding {
+	f.Subject, f.Found = subject, fmt.Sprintf(format, args...)
+	return f
 }
 
 const day = 24 * time.Hour

@@ -15,8 +15,8 @@ import (
 	"github.com/oncebox/oncebox/internal/repair"
 )
 
-// Kept is a kind of row that the store holds.
-type Kept struct {
+// keptRows is a kind of row that the store holds.
+type keptRows struct {
 	// What names the kind, as in "dead letters".
 	What string
 	// Since is the time of the oldest; zero if that is not known.
@@ -48,8 +48,8 @@ SELECT at FROM (SELECT at FROM oncebox.outbox_slot LIMIT 1) AS first WHERE at < 
 
 func keptChecks() []check {
 	return []check{
-		{Rule{
-			Name: "kept-for-ever", Severity: Advice,
+		{Finding{
+			Rule: "kept-for-ever", Severity: Advice,
 			Means:  "The store holds rows that no time limit removes",
 			Hurts:  "They take space, and any personal data in them stays",
 			Remedy: "Set Letters, Audit and Streams of the sweeper, or --letters, --audit and --streams of " + repair.Mention(repair.Sweep{}) + ", and KeepPublished of the relay. If a group holds a stream back, start its consumer, or run " + repair.Mention(repair.RetireConsumer{}) + ". The others need an operator, or are digests",
@@ -59,7 +59,7 @@ func keptChecks() []check {
 
 func keptForEver(f Facts, find finder) {
 	waits := make(map[string][]string)
-	for _, one := range f.StreamWaits {
+	for _, one := range f.streamWaits {
 		if f.pauses.Explain(one) {
 			continue
 		}
@@ -68,7 +68,7 @@ func keptForEver(f Facts, find finder) {
 	for _, stream := range slices.Sorted(maps.Keys(waits)) { // the first finding about a subject stands
 		find(ofStream+stream, "the sweeper keeps its old rows for %s", strings.Join(waits[stream], ", and for "))
 	}
-	for _, one := range f.Kept {
+	for _, one := range f.kept {
 		if one.Limited {
 			continue
 		}
@@ -99,7 +99,7 @@ HAVING min(at) IS NOT NULL`
 const currentSlot = `SELECT 'outbox_slot_' || ((last_value >> 20) & 63) FROM oncebox.outbox_id`
 
 // keptIn leaves out what the role may not read.
-func keptIn(ctx context.Context, q *questions, schema string) (all []Kept) {
+func keptIn(ctx context.Context, q *questions, schema string) (all []keptRows) {
 	in := func(sql string) string {
 		return strings.ReplaceAll(sql, "oncebox.", pgx.Identifier{schema}.Sanitize()+".")
 	}
@@ -121,7 +121,7 @@ func keptIn(ctx context.Context, q *questions, schema string) (all []Kept) {
 	for _, kind := range append(kinds, keptStreams(ctx, q)...) {
 		sql := strings.Replace(in(oldestKept), "$query", kind.query, 1)
 		for _, one := range ask(ctx, q, pgx.RowToStructByPos[oldest], sql, kind.part) {
-			all = append(all, Kept{What: kind.what, Limited: one.Limited})
+			all = append(all, keptRows{What: kind.what, Limited: one.Limited})
 			if one.Since != nil {
 				all[len(all)-1].Since = *one.Since
 			}

@@ -29,8 +29,8 @@ type Store interface {
 func Gather(ctx context.Context, pool *pgxpool.Pool, st Store, options migrations.Options) (Facts, error) {
 	var facts Facts
 	config := pool.Config()
-	facts.Address = addressOf(config.ConnConfig)
-	facts.Address.ForgetsStatements = forgetsStatements(ctx, config)
+	facts.address = addressOf(config.ConnConfig)
+	facts.address.ForgetsStatements = forgetsStatements(ctx, config)
 	err := pool.AcquireFunc(ctx, func(pooled *pgxpool.Conn) error { return facts.fromServer(ctx, pooled.Conn(), options) })
 	if err == nil && facts.Readable {
 		err = facts.fromStore(ctx, st)
@@ -51,9 +51,9 @@ func GatherStore(ctx context.Context, st Store) (Facts, error) {
 }
 
 // addressOf counts each server once, even if it is tried both with and without TLS.
-func addressOf(config *pgx.ConnConfig) Address {
+func addressOf(config *pgx.ConnConfig) addressFacts {
 	address := beside.AddressOf(config)
-	return Address{Servers: len(address.Servers), ConnectTimeout: address.ConnectTimeout}
+	return addressFacts{Servers: len(address.Servers), ConnectTimeout: address.ConnectTimeout}
 }
 
 func (f *Facts) fromStore(ctx context.Context, st Store) (err error) {
@@ -68,20 +68,20 @@ func (f *Facts) fromStore(ctx context.Context, st Store) (err error) {
 		return err
 	}
 	f.Now = f.Overview.Now
-	if f.Outbox, err = st.State(ctx); err != nil {
+	if f.outbox, err = st.State(ctx); err != nil {
 		return err
 	}
-	if _, err = triage.CountCalls(ctx, found, &f.Outbox); err != nil {
+	if _, err = triage.CountCalls(ctx, found, &f.outbox); err != nil {
 		return err
 	}
 	if found.Restorable != nil {
-		if f.Restored, err = found.Restorable.Restored(ctx); err != nil {
+		if f.restored, err = found.Restorable.Restored(ctx); err != nil {
 			return err
 		}
 	} else if !f.noServer {
 		f.leftOut = append(f.leftOut, leftOut{"outbox-restored", "the method Restored"})
 	}
-	if f.StreamWaits, err = triage.StreamWaitsOf(ctx, found); err != nil {
+	if f.streamWaits, err = triage.StreamWaitsOf(ctx, found); err != nil {
 		return err
 	}
 	if f.lateEffects, err = triage.LateEffectsOf(ctx, found, f.Overview); err != nil {
@@ -98,14 +98,14 @@ func (f *Facts) fromStore(ctx context.Context, st Store) (err error) {
 	f.releases = triage.Releases(found)
 	mayDefer := found.Deferring != nil || found.Inbox == nil // without Inbox it is a wrapper, which may hide the role
 	if reader := found.DeferralReader; reader != nil {
-		if f.Deferrals, err = reader.Deferrals(ctx); err != nil {
+		if f.deferrals, err = reader.Deferrals(ctx); err != nil {
 			return err
 		}
 	} else if mayDefer || !f.noServer {
 		f.leftOut = append(f.leftOut, leftOut{"deferred-unretried", "store.DeferralReader"})
 	}
 	if checking := found.Checking; checking != nil {
-		f.Ungranted, err = checking.Ungranted(ctx)
+		f.ungranted, err = checking.Ungranted(ctx)
 	} else {
 		f.leftOut = append(f.leftOut, leftOut{"grants-missing", "store.Checking"})
 	}
@@ -123,16 +123,16 @@ func (f *Facts) fromServer(ctx context.Context, conn *pgx.Conn, options migratio
 	table := func(name string) string { return pgx.Identifier{f.Schema.Schema, name}.Sanitize() }
 	f.Readable = f.Schema.Usable()
 	for _, estimate := range ask(ctx, q, pgx.RowTo[int64], untimedClaims, table("inbox")) {
-		f.Untimed = estimate
+		f.untimed = estimate
 	}
 	for _, now := range ask(ctx, q, pgx.RowTo[time.Time], `SELECT clock_timestamp()`) {
 		f.Now = now
 	}
 	if f.Readable {
-		f.Kept = keptIn(ctx, q, f.Schema.Schema)
+		f.kept = keptIn(ctx, q, f.Schema.Schema)
 	}
 	if q.err == nil {
-		f.Server, q.err = examine(ctx, conn, f.Schema.Schema)
+		f.server, q.err = examine(ctx, conn, f.Schema.Schema)
 	}
 	return q.err
 }

@@ -1,4 +1,4 @@
-package doctor_test
+package doctor
 
 import (
 	"context"
@@ -12,7 +12,6 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/doctor"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/store"
@@ -75,10 +74,10 @@ func TestDoctor_TablesThatAreMissingAreAllThatIsSaidOfThem(t *testing.T) {
 	db := pgtest.Open(t)
 	st, err := postgres.New(db.Pool, postgres.Config{Schema: db.Schema})
 	require.NoError(t, err)
-	facts, err := doctor.Gather(t.Context(), db.Pool, st, migrations.Options{Schema: db.Schema})
+	facts, err := Gather(t.Context(), db.Pool, st, migrations.Options{Schema: db.Schema})
 	require.NoError(t, err)
-	facts.Server = doctor.Server{}
-	found := doctor.Diagnose(facts)
+	facts.server = serverFacts{}
+	found := Diagnose(facts)
 	require.Len(t, found, 1)
 	require.Equal(t, "migrations-pending", found[0].Rule)
 	require.Contains(t, found[0].Found, "at migration 0 of ")

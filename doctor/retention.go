@@ -34,8 +34,8 @@ const endless = 400 * day
 func retentionChecks() []check {
 	const remedy = "Set Horizon to the longest redelivery delay, and Retention to more than that. docs/brokers gives the delay for each broker"
 	return []check{
-		{Rule{
-			Name: "retention-below-horizon", Severity: Wrong,
+		{Finding{
+			Rule: "retention-below-horizon", Severity: Wrong,
 			Means:  "A consumer's claims expire while their messages can still be redelivered",
 			Hurts:  "A late redelivery takes effect a second time",
 			Remedy: "Set Retention to more than Horizon",
@@ -46,8 +46,8 @@ func retentionChecks() []check {
 				}
 			}
 		}},
-		{Rule{
-			Name: "retention-below-broker", Severity: Risky,
+		{Finding{
+			Rule: "retention-below-broker", Severity: Risky,
 			Means:  "Retention does not exceed the time that the broker keeps messages by default, and Horizon is not set",
 			Hurts:  "Resetting the group's offsets or replaying a queue makes old messages take effect twice",
 			Remedy: remedy,
@@ -61,8 +61,8 @@ func retentionChecks() []check {
 				}
 			}
 		}},
-		{Rule{
-			Name: "broker-can-lose", Severity: Risky,
+		{Finding{
+			Rule: "broker-can-lose", Severity: Risky,
 			Means:  "A service has found a setting by which its broker can drop a message",
 			Hurts:  "After a long outage, many restarts or the loss of a node, messages are gone without a dead letter",
 			Remedy: "Change the topic or queue as line 11 of docs/checklist.md says. On RabbitMQ, also set Subscriber.ManagementURL, and restart the service",
@@ -73,14 +73,14 @@ func retentionChecks() []check {
 				}
 			}
 		}},
-		{Rule{
-			Name: "retention-below-sender", Severity: Risky,
+		{Finding{
+			Rule: "retention-below-sender", Severity: Risky,
 			Means:  "A consumer is named after a webhook sender that can resend events after their claims have expired",
 			Hurts:  "An event that is resent manually takes effect twice",
 			Remedy: "Receive the events with consumer/webhook, which has a preset for the sender, or set Horizon and Retention",
 		}, retentionBelowSender},
-		{Rule{
-			Name: "horizon-undeclared", Severity: Advice,
+		{Finding{
+			Rule: "horizon-undeclared", Severity: Advice,
 			Means:  "A consumer has no Horizon, the longest time after which a message can be redelivered",
 			Hurts:  "Its Retention cannot be checked against that time, now or when the broker's settings change",
 			Remedy: remedy,
@@ -91,8 +91,8 @@ func retentionChecks() []check {
 				}
 			}
 		}},
-		{Rule{
-			Name: "retention-endless", Severity: Advice,
+		{Finding{
+			Rule: "retention-endless", Severity: Advice,
 			Means:  "Claims are kept for longer than a year",
 			Hurts:  "The store grows with every message. docs/performance.md gives the size of a claim; stored answers add to that",
 			Remedy: "Lower Retention to what Horizon requires. For permanent uniqueness, use a unique constraint on your own table",

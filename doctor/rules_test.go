@@ -1,4 +1,4 @@
-package doctor_test
+package doctor
 
 import (
 	"os"
@@ -9,7 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/doctor"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -27,35 +26,35 @@ func TestDiagnose_JudgesAtTheLimits(t *testing.T) {
 		change(&one)
 		return one
 	}
-	reports := func(change func(*store.Reported)) doctor.Facts {
-		return doctor.Facts{Reports: []store.Reported{report(0, change)}}
+	reports := func(change func(*store.Reported)) Facts {
+		return Facts{Reports: []store.Reported{report(0, change)}}
 	}
-	consumers := func(all ...store.ConsumerState) doctor.Facts {
-		return doctor.Facts{Overview: store.Overview{Consumers: all}}
+	consumers := func(all ...store.ConsumerState) Facts {
+		return Facts{Overview: store.Overview{Consumers: all}}
 	}
-	server := func(server doctor.Server) doctor.Facts { return doctor.Facts{Server: server} }
-	leased := func(lease, slowest time.Duration, silent bool) doctor.Facts {
+	server := func(server serverFacts) Facts { return Facts{server: server} }
+	leased := func(lease, slowest time.Duration, silent bool) Facts {
 		return reports(func(r *store.Reported) {
 			r.Settings.Path, r.Settings.Lease, r.Settings.NoHeartbeat, r.Slowest = "leased", lease, silent, slowest
 		})
 	}
 	for name, c := range map[string]struct {
-		facts doctor.Facts
+		facts Facts
 		rules []string
 	}{
-		"nothing is known":          {doctor.Facts{}, nil},
-		"numbers for a long time":   {server(doctor.Server{Age: 200_000_000}), nil},
-		"half of the numbers":       {server(doctor.Server{Age: 1_100_000_000}), []string{"wraparound"}},
-		"connections are left":      {doctor.Facts{Overview: store.Overview{Connections: 90, MaxConnections: 100}}, nil},
-		"connections run out":       {doctor.Facts{Overview: store.Overview{Connections: 91, MaxConnections: 100}}, []string{"connections-scarce"}},
-		"locks are left":            {server(doctor.Server{Locks: 3200, MaxLocks: 6400}), nil},
-		"locks run out":             {server(doctor.Server{Locks: 3201, MaxLocks: 6400}), []string{"locks-scarce"}},
-		"slot of a short pause":     {server(doctor.Server{Slots: []doctor.Slot{{Name: "replica", Kept: 1 << 30}}}), nil},
-		"slot that is forgotten":    {server(doctor.Server{Slots: []doctor.Slot{{Name: "replica", Kept: 5 << 30}}}), []string{"replication-slot"}},
-		"prepared just now":         {server(doctor.Server{Prepared: []doctor.Prepared{{"7", now.Add(-time.Minute)}}}), nil},
-		"prepared and forgotten":    {server(doctor.Server{Prepared: []doctor.Prepared{{"7", now.Add(-2 * time.Hour)}}}), []string{"prepared-transaction"}},
-		"autovacuum of the server":  {server(doctor.Server{Settings: map[string]string{"autovacuum": "off"}}), []string{"autovacuum-off"}},
-		"a role that differs":       {server(doctor.Server{Roles: []doctor.RoleSetting{{"app", "synchronous_commit", "off"}}}), []string{"not-durable"}},
+		"nothing is known":          {Facts{}, nil},
+		"numbers for a long time":   {server(serverFacts{Age: 200_000_000}), nil},
+		"half of the numbers":       {server(serverFacts{Age: 1_100_000_000}), []string{"wraparound"}},
+		"connections are left":      {Facts{Overview: store.Overview{Connections: 90, MaxConnections: 100}}, nil},
+		"connections run out":       {Facts{Overview: store.Overview{Connections: 91, MaxConnections: 100}}, []string{"connections-scarce"}},
+		"locks are left":            {server(serverFacts{Locks: 3200, MaxLocks: 6400}), nil},
+		"locks run out":             {server(serverFacts{Locks: 3201, MaxLocks: 6400}), []string{"locks-scarce"}},
+		"slot of a short pause":     {server(serverFacts{Slots: []replicationSlot{{Name: "replica", Kept: 1 << 30}}}), nil},
+		"slot that is forgotten":    {server(serverFacts{Slots: []replicationSlot{{Name: "replica", Kept: 5 << 30}}}), []string{"replication-slot"}},
+		"prepared just now":         {server(serverFacts{Prepared: []preparedTransaction{{"7", now.Add(-time.Minute)}}}), nil},
+		"prepared and forgotten":    {server(serverFacts{Prepared: []preparedTransaction{{"7", now.Add(-2 * time.Hour)}}}), []string{"prepared-transaction"}},
+		"autovacuum of the server":  {server(serverFacts{Settings: map[string]string{"autovacuum": "off"}}), []string{"autovacuum-off"}},
+		"a role that differs":       {server(serverFacts{Roles: []roleSetting{{"app", "synchronous_commit", "off"}}}), []string{"not-durable"}},
 		"a heartbeat":               {leased(10*time.Second, 20*time.Second, false), nil},
 		"no heartbeat, long enough": {leased(31*time.Second, 20*time.Second, true), nil},
 		"no heartbeat, too short":   {leased(20*time.Second, 20*time.Second, true), []string{"lease-below-run"}},
@@ -67,17 +66,17 @@ func TestDiagnose_JudgesAtTheLimits(t *testing.T) {
 		"a pooler that works":       {reports(func(r *store.Reported) { r.Link = store.Link{Pooled: true, Prepares: true} }), nil},
 		"a pooler that forgets":     {forgetting(reports(func(r *store.Reported) { r.Link = store.Link{Pooled: true, Prepares: true} })), []string{"pooler-prepares"}},
 		"and is not asked to know":  {forgetting(reports(func(r *store.Reported) { r.Link = store.Link{Pooled: true} })), nil},
-		"and lets no report pass":   {forgetting(doctor.Facts{}), []string{"pooler-prepares"}},
-		"one process of many": {doctor.Facts{Reports: []store.Reported{
+		"and lets no report pass":   {forgetting(Facts{}), []string{"pooler-prepares"}},
+		"one process of many": {Facts{Reports: []store.Reported{
 			report(0, func(r *store.Reported) { r.Process[0] = 1 }),
 			report(time.Minute, func(r *store.Reported) { r.Process[0], r.Settings.Horizon = 2, 20*day }),
 			report(2*time.Minute, func(r *store.Reported) { r.Process[0], r.Settings.Horizon = 3, 20*day }),
 		}}, []string{"retention-below-horizon"}},
-		"two consumers on one pool": {doctor.Facts{Reports: []store.Reported{
+		"two consumers on one pool": {Facts{Reports: []store.Reported{
 			report(0, func(r *store.Reported) { r.Settings.Concurrency, r.Link.Connections = 6, 10 }),
 			report(0, func(r *store.Reported) { r.Consumer.Name, r.Settings.Concurrency, r.Link.Connections = "mail", 6, 10 }),
 		}}, []string{"pool-below-concurrency"}},
-		"a pool that fits": {doctor.Facts{Reports: []store.Reported{
+		"a pool that fits": {Facts{Reports: []store.Reported{
 			report(0, func(r *store.Reported) { r.Settings.Concurrency, r.Link.Connections = 6, 10 }),
 			report(0, func(r *store.Reported) { r.Process[0], r.Settings.Concurrency, r.Link.Connections = 1, 6, 10 }),
 			report(0, func(r *store.Reported) {
@@ -93,7 +92,7 @@ func TestDiagnose_JudgesAtTheLimits(t *testing.T) {
 			t.Parallel()
 			c.facts.Now, c.facts.Readable = now, true
 			var rules []string
-			for _, one := range doctor.Diagnose(c.facts) {
+			for _, one := range Diagnose(c.facts) {
 				rules = append(rules, one.Rule)
 			}
 			require.Equal(t, c.rules, rules)
@@ -111,14 +110,14 @@ func TestRules_EachHasATest(t *testing.T) {
 		require.NoError(t, err)
 		tests = append(tests, content...)
 	}
-	for _, rule := range doctor.Rules() {
-		require.Contains(t, string(tests), `"`+rule.Name+`"`)
-		require.Regexp(t, regexp.MustCompile(`^[a-z]+(-[a-z]+)*$`), rule.Name)
+	for _, rule := range checks() {
+		require.Contains(t, string(tests), `"`+rule.Rule+`"`)
+		require.Regexp(t, regexp.MustCompile(`^[a-z]+(-[a-z]+)*$`), rule.Rule)
 	}
 }
 
 // forgetting are facts that were gathered through a pooler which forgets statements.
-func forgetting(facts doctor.Facts) doctor.Facts {
-	facts.Address.ForgetsStatements = true
+func forgetting(facts Facts) Facts {
+	facts.address.ForgetsStatements = true
 	return facts
 }

@@ -16,93 +16,93 @@ const wornOut = 1_000_000_000
 
 func serverChecks() []check {
 	return []check{
-		{Rule{
-			Name: "not-durable", Severity: Wrong,
+		{Finding{
+			Rule: "not-durable", Severity: Wrong,
 			Means:  "The server confirms a COMMIT before it is on disk",
 			Hurts:  "A crash can lose the claims and effects of acked messages, which are never redelivered",
 			Remedy: "Set fsync, full_page_writes and synchronous_commit to on, at least for the role of the services",
 		}, func(f Facts, find finder) {
 			for _, name := range []string{"fsync", "full_page_writes", "synchronous_commit"} {
-				f.Server.settings(name, func(subject, value string) {
+				f.server.settings(name, func(subject, value string) {
 					if value == "off" {
 						find(strings.TrimPrefix(subject+" "+name, " "), "off")
 					}
 				})
 			}
 		}},
-		{Rule{
-			Name: "asynchronous-replicas", Severity: Risky,
+		{Finding{
+			Rule: "asynchronous-replicas", Severity: Risky,
 			Means:  "The server has replicas, and no COMMIT waits for any of them",
 			Hurts:  "A failover to such a replica loses the last commits, although their messages were acked",
 			Remedy: "Set synchronous_standby_names, or what your managed service has for it. Ignore this if none of these replicas is ever promoted",
 		}, func(f Facts, find finder) {
-			if f.Server.asynchronous > 0 {
-				find("", "all replicas are asynchronous (%d)", f.Server.asynchronous)
+			if f.server.asynchronous > 0 {
+				find("", "all replicas are asynchronous (%d)", f.server.asynchronous)
 			}
 		}},
-		{Rule{
-			Name: "autovacuum-off", Severity: Wrong,
+		{Finding{
+			Rule: "autovacuum-off", Severity: Wrong,
 			Means:  "Autovacuum is off, for the server or for tables of the store",
 			Hurts:  "The space of swept rows is never freed, query plans go stale, and eventually the server refuses writes",
 			Remedy: "Set autovacuum and track_counts to on; ALTER TABLE … RESET (autovacuum_enabled)",
 		}, func(f Facts, find finder) {
 			for _, name := range []string{"autovacuum", "track_counts"} {
-				if f.Server.Settings[name] == "off" {
+				if f.server.Settings[name] == "off" {
 					find(name, "off")
 				}
 			}
-			for _, table := range f.Server.Unvacuumed {
+			for _, table := range f.server.Unvacuumed {
 				find(table, "autovacuum_enabled is off")
 			}
 		}},
-		{Rule{
-			Name: "wraparound", Severity: Wrong,
+		{Finding{
+			Rule: "wraparound", Severity: Wrong,
 			Means:  "Half of the transaction IDs are used up",
 			Hurts:  "At two billion the server refuses to write",
 			Remedy: "Remove whatever blocks vacuum (long-transaction, prepared-transaction, replication-slot), then VACUUM FREEZE the oldest tables",
 		}, func(f Facts, find finder) {
-			if f.Server.Age > wornOut {
-				find("", "the oldest row is %d million transactions old", f.Server.Age/1_000_000)
+			if f.server.Age > wornOut {
+				find("", "the oldest row is %d million transactions old", f.server.Age/1_000_000)
 			}
 		}},
-		{Rule{
-			Name: "replication-slot", Severity: Risky,
+		{Finding{
+			Rule: "replication-slot", Severity: Risky,
 			Means:  "An inactive replication slot is retaining WAL",
 			Hurts:  "The disk fills up, and then the server stops",
 			Remedy: "Start the slot's reader, or drop it with pg_drop_replication_slot. Set max_slot_wal_keep_size",
 		}, func(f Facts, find finder) {
 			const enough = 1 << 30
-			for _, slot := range f.Server.Slots {
+			for _, slot := range f.server.Slots {
 				if slot.Kept > enough {
 					find(slot.Name, "%d GiB are kept for it", slot.Kept>>30)
 				}
 			}
 		}},
-		{Rule{
-			Name: "no-business-constraint", Severity: Advice,
+		{Finding{
+			Rule: "no-business-constraint", Severity: Advice,
 			Means:  "Business tables have no unique constraint, except on IDs that the database generates",
 			Hurts:  "Claims are the only protection: nothing stops other code from writing a second invoice for one order",
 			Remedy: "Add a unique index on the business key, such as CREATE UNIQUE INDEX CONCURRENTLY … ON invoice (order_id)",
 		}, func(f Facts, find finder) {
 			const shown = 5
-			if tables := f.Server.Unkeyed; len(tables) > shown {
+			if tables := f.server.Unkeyed; len(tables) > shown {
 				find("", "%s and %d more", strings.Join(tables[:shown], ", "), len(tables)-shown)
 			} else if len(tables) > 0 {
 				find("", "%s", strings.Join(tables, ", "))
 			}
 		}},
-		{Rule{
-			Name: "blind", Severity: Advice,
+		{Finding{
+			Rule: "blind", Severity: Advice,
 			Means:  "The doctor's role cannot see the sessions of other roles",
 			Hurts:  "The doctor cannot find the services' open transactions",
 			Remedy: "GRANT pg_read_all_stats TO the role that runs the doctor",
 		}, func(f Facts, find finder) {
-			if f.Server.Blind {
+			if f.server.Blind {
 				find("", "the doctor's role is not a member of pg_read_all_stats")
 			}
 		}},
-		{Rule{
-			Name: "check-left-out", Severity: Advice,
+		{Finding{
+			Rule: "check-left-out", Severity: Advice,
 			Means:  "A check was not run, because the store that was given to doctor.Gather lacks a method",
 			Hurts:  "The doctor cannot find the problem that the check looks for",
 			Remedy: "Give Gather the Postgres store itself, or a wrapper that embeds its own type instead of an interface",
@@ -115,7 +115,7 @@ func serverChecks() []check {
 }
 
 // settings calls see with the value that a new session has, and with those of roles that differ.
-func (s Server) settings(name string, see func(subject, value string)) {
+func (s serverFacts) settings(name string, see func(subject, value string)) {
 	if value, known := s.Settings[name]; known {
 		see("", value)
 	}

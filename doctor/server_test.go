@@ -1,4 +1,4 @@
-package doctor_test
+package doctor
 
 import (
 	"slices"
@@ -12,7 +12,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/doctor"
 	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/internal/testing/embedpg"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
@@ -83,7 +82,7 @@ func TestDoctor_FindsWhatIsNotDurable(t *testing.T) {
 	require.ElementsMatch(t, expected, subjects(b.examine(), "not-durable"))
 }
 
-func subjects(findings []doctor.Finding, rule string) (subjects []string) {
+func subjects(findings []Finding, rule string) (subjects []string) {
 	for _, one := range findings {
 		if one.Rule == rule {
 			subjects = append(subjects, one.Subject)
@@ -135,10 +134,10 @@ func TestDoctor_SeesSlotsThatNobodyReads(t *testing.T) {
 	b.exec(`SELECT pg_create_physical_replication_slot($1, true)`, b.db.Schema)
 	defer b.exec(`SELECT pg_drop_replication_slot($1)`, b.db.Schema)
 	facts := b.facts()
-	for i := range facts.Server.Slots {
-		facts.Server.Slots[i].Kept += 2 << 30
+	for i := range facts.server.Slots {
+		facts.server.Slots[i].Kept += 2 << 30
 	}
-	require.Contains(t, subjects(doctor.Diagnose(facts), "replication-slot"), b.db.Schema)
+	require.Contains(t, subjects(Diagnose(facts), "replication-slot"), b.db.Schema)
 }
 
 // role makes a role with a privilege on the store's tables. The server has it until drop is called.
@@ -214,7 +213,7 @@ func TestDoctor_FindsReplicasForWhichNoCommitWaits(t *testing.T) {
 	require.NoError(t, err)
 	b := &bed{t, &pgtest.DB{DSN: primary.DSN, Schema: "oncebox", Pool: pool}, st}
 	isFound := func() bool {
-		return slices.ContainsFunc(b.examine(), func(one doctor.Finding) bool { return one.Rule == "asynchronous-replicas" })
+		return slices.ContainsFunc(b.examine(), func(one Finding) bool { return one.Rule == "asynchronous-replicas" })
 	}
 	require.False(t, isFound(), "it has no replica")
 	replica, err := primary.Replica(t.Context(), embedpg.Config{})

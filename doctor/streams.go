@@ -11,13 +11,13 @@ import (
 
 func streamChecks() []check {
 	return []check{
-		{Rule{
-			Name: "stream-restored", Severity: Wrong,
+		{Finding{
+			Rule: "stream-restored", Severity: Wrong,
 			Means:  "A stream of watermill-sql was copied from another server, for example by restoring a dump, and holds its transaction IDs",
 			Hurts:  "sqlqueue refuses the stream. Other subscribers skip the messages that are published from now on",
 			Remedy: "Run docs/operations/renumber-stream.sql for the topic",
 		}, func(f Facts, find finder) {
-			for _, table := range f.Server.RestoredStreams {
+			for _, table := range f.server.RestoredStreams {
 				find(table, "its transaction IDs come from another server")
 			}
 		}},

@@ -5,8 +5,8 @@ const enoughUnits = 20
 
 func transactionalChecks() []check {
 	return []check{{
-		Rule{
-			Name: "writes-elsewhere", Severity: Wrong,
+		Finding{
+			Rule: "writes-elsewhere", Severity: Wrong,
 			Means:  "A handler writes outside its claim's transaction: through the pool, or to another database",
 			Hurts:  "A crash between the two commits either repeats the write or loses it",
 			Remedy: "Write through the handler's tx or postgres.TxFrom (or SQLTxFrom), on MongoDB with the handler's context and no session of its own, and keep the store in the same database as the business tables. For outside effects, use a leased consumer",

@@ -11,8 +11,8 @@ import (
 // troubleChecks returns the checks for things that need an operator.
 func troubleChecks() []check {
 	return []check{
-		{Rule{
-			Name: "dead-letters", Severity: Risky,
+		{Finding{
+			Rule: "dead-letters", Severity: Risky,
 			Means:  "Messages were dead-lettered within the last day",
 			Hurts:  "These messages have not been handled, and more may fail",
 			Remedy: "Inspect them with " + repair.Mention(repair.ListLetters{}) + ", fix the cause, then run " + repair.Mention(repair.Redrive{}),
@@ -23,8 +23,8 @@ func troubleChecks() []check {
 				}
 			}
 		}},
-		{Rule{
-			Name: "dead-letters-left", Severity: Advice,
+		{Finding{
+			Rule: "dead-letters-left", Severity: Advice,
 			Means:  "Dead letters have been left for more than a day",
 			Hurts:  "These messages are still unhandled, and their claims cannot be swept",
 			Remedy: "Run " + repair.Mention(repair.Redrive{}) + " for those that are still needed, and " + repair.Mention(repair.Drop{}) + " for the rest",
@@ -35,20 +35,20 @@ func troubleChecks() []check {
 				}
 			}
 		}},
-		{Rule{
-			Name: "deferred-unretried", Severity: Risky,
+		{Finding{
+			Rule: "deferred-unretried", Severity: Risky,
 			Means:  "Deferred messages are due, and no process has retried them for 5 minutes",
 			Hurts:  "The database has their only copy, so they are not handled. A process that does not defer lets later messages overtake them",
 			Remedy: "Run the consumer with `Defer`, under the same name and on the same topic, until `oncebox top` shows none",
 		}, func(f Facts, find finder) {
-			for _, one := range f.pauses.Excuse(f.Deferrals) {
+			for _, one := range f.pauses.Excuse(f.deferrals) {
 				if triage.IsUnretried(one) {
 					find(one.Consumer, "%s deferred, and no process has retried for %s", triage.Messages(one.Messages), span(one.Unretried))
 				}
 			}
 		}},
-		{Rule{
-			Name: "outcome-unknown", Severity: Risky,
+		{Finding{
+			Rule: "outcome-unknown", Severity: Risky,
 			Means:  "Effects outside the database have an unknown outcome",
 			Hurts:  "A payment may be charged but not booked, or booked but not charged. Later deliveries of these intents wait",
 			Remedy: "Check with the provider, then run " + repair.Mention(repair.Resolve{Verb: store.ResolveCompleted}) + ", `fail` or `release`; or run a consumer.Reconciliation",
@@ -59,8 +59,8 @@ func troubleChecks() []check {
 				}
 			}
 		}},
-		{Rule{
-			Name: "effect-after-undoing", Severity: Risky,
+		{Finding{
+			Rule: "effect-after-undoing", Severity: Risky,
 			Means:  "A step of a saga has taken effect after it was undone",
 			Hurts:  "A payment or a reservation may stand for an order that was rejected",
 			Remedy: "Undo it by hand; `oncebox dead list --forecast undone` names the instances. Receive the command with oncebox.HandleCommand",
@@ -69,8 +69,8 @@ func troubleChecks() []check {
 				find(one.Whose, "%s", one.What)
 			}
 		}},
-		{Rule{
-			Name: "sagas-parked", Severity: Risky,
+		{Finding{
+			Rule: "sagas-parked", Severity: Risky,
 			Means:  "Sagas have waited for an operator for more than an hour",
 			Hurts:  "They are half done: stock may be reserved, or money taken",
 			Remedy: "Run " + repair.Mention(repair.ListSagas{}) + ", then look up each status under Parked sagas in docs/operations.md",

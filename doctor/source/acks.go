@@ -19,8 +19,8 @@ const (
 )
 
 func ackChecks() []check {
-	return []check{{doctor.Rule{
-		Name: "acked-early", Severity: doctor.Wrong,
+	return []check{{doctor.Finding{
+		Rule: "acked-early", Severity: doctor.Wrong,
 		Means:  "A broker's client acks a message before it is handled, or whatever its result",
 		Hurts:  "A message is lost if the process stops while it is in flight, or in an outage",
 		Remedy: "Ack only after Deliver has returned nil. docs/existing.md has a loop for each client",

@@ -16,20 +16,20 @@ const (
 
 func brokerChecks() []check {
 	return []check{
-		{doctor.Rule{
-			Name: "nats-auto-ack", Severity: doctor.Wrong,
+		{doctor.Finding{
+			Rule: "nats-auto-ack", Severity: doctor.Wrong,
 			Means:  "watermill-nats acks JetStream messages automatically, because ManualAck is missing",
 			Hurts:  "A message is lost if its handler fails, or if the process stops while it is in flight",
 			Remedy: "Use consumer/nats, or add nats.ManualAck() to JetStream.SubscribeOptions. To switch a running system, see docs/brokers/nats.md, Switching from watermill-nats",
 		}, autoAck},
-		{doctor.Rule{
-			Name: "amqp-unconfirmed", Severity: doctor.Wrong,
+		{doctor.Finding{
+			Rule: "amqp-unconfirmed", Severity: doctor.Wrong,
 			Means:  "A RabbitMQ publisher does not wait for the broker's confirmation",
 			Hurts:  "Messages that were reported as sent can be lost when the connection breaks",
 			Remedy: "Send through the outbox with outbox/sink/amqp; or set Publish.ConfirmDelivery (Watermill), or call Confirm on the channel and wait",
 		}, unconfirmed},
-		{doctor.Rule{
-			Name: "deduplicator", Severity: doctor.Wrong,
+		{doctor.Finding{
+			Rule: "deduplicator", Severity: doctor.Wrong,
 			Means:  "Watermill's Deduplicator is in use",
 			Hurts:  "It records a message before the handler runs. If the handler fails, the redelivery is dropped as a duplicate and the message is lost",
 			Remedy: "Remove it; a consumer's Middleware already deduplicates",

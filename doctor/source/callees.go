@@ -14,7 +14,7 @@ import (
 // program follows handlers into the functions that they call, which may be in other packages.
 type program struct {
 	*syntax.Program
-	find func(doctor.Rule) finder
+	find func(doctor.Finding) finder
 	// joins is that of a [folder].
 	joins bool
 	seen  map[ast.Node]int
@@ -27,7 +27,7 @@ func (f file) claimsInTransaction(node ast.Node) bool {
 }
 
 // belowHandlers finds pools, locks and caches in all that handlers call.
-func belowHandlers(read *syntax.Program, joins bool, find func(doctor.Rule) finder) {
+func belowHandlers(read *syntax.Program, joins bool, find func(doctor.Finding) finder) {
 	p := program{Program: read, find: find, joins: joins, seen: make(map[ast.Node]int)}
 	for _, in := range read.Packages {
 		for _, f := range in.Files {

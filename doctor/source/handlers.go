@@ -10,15 +10,15 @@ import (
 	"github.com/oncebox/oncebox/internal/design/syntax"
 )
 
-var poolRule = doctor.Rule{
-	Name: "pool-in-handler", Severity: doctor.Risky,
+var poolRule = doctor.Finding{
+	Rule: "pool-in-handler", Severity: doctor.Risky,
 	Means:  "A handler uses a pool instead of its claim's transaction",
 	Hurts:  "Its writes commit without the claim, so a redelivery repeats them. It deadlocks when handlers hold all connections",
 	Remedy: "Write through postgres.TxFrom (or SQLTxFrom), or pass the context to a handle of SQLStore.Joined; postgres.GuardPool catches this mistake in tests. Leased and unprotected handlers may use the pool: ignore this for them",
 }
 
 func handlerChecks() []check {
-	return []check{{poolRule, poolInHandler}, {Rule: lockRule}, {Rule: cacheRule}}
+	return []check{{poolRule, poolInHandler}, {rule: lockRule}, {rule: cacheRule}}
 }
 
 // takesMessage reports whether a function has a message of Watermill as a parameter.

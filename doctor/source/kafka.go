@@ -18,20 +18,20 @@ const (
 func kafkaChecks() []check {
 	const remedy = "Use consumer/kafka, which starts at the oldest record and commits only acked records"
 	return []check{
-		{doctor.Rule{
-			Name: "kafka-newest-offset", Severity: doctor.Wrong,
+		{doctor.Finding{
+			Rule: "kafka-newest-offset", Severity: doctor.Wrong,
 			Means:  "A new consumer group begins with the newest record",
 			Hurts:  "Records that were sent before its first start, or while its offsets were lost, are never handled",
 			Remedy: remedy + "; with Sarama set Consumer.Offsets.Initial to OffsetOldest",
 		}, newestOffset},
-		{doctor.Rule{
-			Name: "kafka-auto-commit", Severity: doctor.Wrong,
+		{doctor.Finding{
+			Rule: "kafka-auto-commit", Severity: doctor.Wrong,
 			Means:  "franz-go commits records when they were polled, not when they were handled",
 			Hurts:  "A crash loses the records that were in flight",
 			Remedy: remedy + "; or give the client DisableAutoCommit or AutoCommitMarks",
 		}, autoCommit},
-		{doctor.Rule{
-			Name: "kafka-adapter", Severity: doctor.Risky,
+		{doctor.Finding{
+			Rule: "kafka-adapter", Severity: doctor.Risky,
 			Means:  "The program consumes through watermill-kafka",
 			Hurts:  "It keeps retrying a nacked record after the partition has moved to another member, and drops acks during a rebalance, so records are handled concurrently and repeatedly",
 			Remedy: remedy + ". To switch a running system, see docs/brokers/kafka.md, Switching from watermill-kafka",
@@ -42,8 +42,8 @@ func kafkaChecks() []check {
 				}
 			})
 		}},
-		{doctor.Rule{
-			Name: "partition-key-lost", Severity: doctor.Risky,
+		{doctor.Finding{
+			Rule: "partition-key-lost", Severity: doctor.Risky,
 			Means:  "A marshaler of watermill-kafka chooses the partition, but messages go through the outbox without an ordering key",
 			Hurts:  "The outbox does not know that key, so the events of one entity are published in any order",
 			Remedy: "Publish through outbox.NewPublisherWith, with a Config.Key that returns the same key as the marshaler; or set the metadata outbox.MetadataKey",

@@ -11,20 +11,20 @@ import (
 
 func keyChecks() []check {
 	return []check{
-		{doctor.Rule{
-			Name: "varying-key", Severity: doctor.Wrong,
+		{doctor.Finding{
+			Rule: "varying-key", Severity: doctor.Wrong,
 			Means:  "A key is built from the current time or a random value when the message arrives",
 			Hurts:  "Each delivery gets a different key, so duplicates are never detected",
 			Remedy: "Build the key from a value that the producer has stored, such as the order's ID, not from the ID of an attempt",
 		}, varyingKey},
-		{doctor.Rule{
-			Name: "ignored-error", Severity: doctor.Wrong,
+		{doctor.Finding{
+			Rule: "ignored-error", Severity: doctor.Wrong,
 			Means:  "The error of Forestall or Settle is dropped",
 			Hurts:  "A failure goes unnoticed: an intent can run after its compensation, or the writes that belong with its claim are never made",
 			Remedy: "Return the error from the handler; the message is redelivered",
 		}, ignoredError},
-		{doctor.Rule{
-			Name: "no-fingerprint", Severity: doctor.Advice,
+		{doctor.Finding{
+			Rule: "no-fingerprint", Severity: doctor.Advice,
 			Means:  "A consumer's key is a field such as the number of an order, and it has no Fingerprint",
 			Hurts:  "A reused key is treated as a duplicate: a different order with the same number is acked and never handled",
 			Remedy: "Set Fingerprint to a consumer.JSONFingerprint of the fields that must be equal under one key. A message that reuses a key then becomes a dead letter",

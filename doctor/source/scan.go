@@ -14,7 +14,7 @@ import (
 
 // check is a rule and the function that detects it in a folder, which is nil if that takes the whole program.
 type check struct {
-	doctor.Rule
+	rule doctor.Finding
 	look func(in folder, find finder)
 }
 
@@ -25,16 +25,13 @@ func checks() []check {
 	return slices.Concat(kafkaChecks(), brokerChecks(), ackChecks(), keyChecks(), handlerChecks(), cqrsChecks())
 }
 
-// Rules returns the rules that [Scan] checks, most severe first.
-func Rules() (rules []doctor.Rule) {
-	for _, severity := range doctor.Severities() {
-		for _, one := range checks() {
-			if one.Severity == severity {
-				rules = append(rules, one.Rule)
-			}
-		}
+// rules returns the rules that [Scan] checks, most severe first.
+func rules() (all []doctor.Finding) {
+	for _, one := range checks() {
+		all = append(all, one.rule)
 	}
-	return rules
+	doctor.Sort(all)
+	return all
 }
 
 // Scan checks the Go files in folders. As with the go command, a name that ends in "/..." includes subdirectories.
@@ -63,11 +60,11 @@ func Scan(folders ...string) ([]doctor.Finding, error) {
 	}
 	if claims {
 		read, _ := syntax.Load(folders...) // the same files have failed above
-		belowHandlers(read, joins, func(rule doctor.Rule) finder { return record(&findings, rule, read.Positions) })
+		belowHandlers(read, joins, func(rule doctor.Finding) finder { return record(&findings, rule, read.Positions) })
 	}
-	rules := Rules()
+	order := rules()
 	place := func(of doctor.Finding) int {
-		return slices.IndexFunc(rules, func(one doctor.Rule) bool { return one.Name == of.Rule })
+		return slices.IndexFunc(order, func(one doctor.Finding) bool { return one.Rule == of.Rule })
 	}
 	slices.SortStableFunc(findings, func(a, b doctor.Finding) int { return place(a) - place(b) }) // those of a rule together
 	if err := errors.Join(failed...); err != nil {
@@ -79,18 +76,18 @@ func Scan(folders ...string) ([]doctor.Finding, error) {
 func (in folder) examine() (findings []doctor.Finding) {
 	for _, one := range checks() {
 		if one.look != nil {
-			one.look(in, record(&findings, one.Rule, in.Positions))
+			one.look(in, record(&findings, one.rule, in.Positions))
 		}
 	}
 	return findings
 }
 
 // record returns a finder that adds at most one finding of a rule for each line.
-func record(findings *[]doctor.Finding, rule doctor.Rule, positions *token.FileSet) finder {
+func record(findings *[]doctor.Finding, rule doctor.Finding, positions *token.FileSet) finder {
 	return func(at ast.Node, format string, args ...any) {
 		place := positions.Position(at.Pos())
 		subject := fmt.Sprintf("%s:%d", filepath.ToSlash(place.Filename), place.Line)
-		if !slices.ContainsFunc(*findings, func(one doctor.Finding) bool { return one.Rule == rule.Name && one.Subject == subject }) {
+		if !slices.ContainsFunc(*findings, func(one doctor.Finding) bool { return one.Rule == rule.Rule && one.Subject == subject }) {
 			*findings = append(*findings, rule.At(subject, format, args...))
 		}
 	}

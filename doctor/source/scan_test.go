@@ -1,4 +1,4 @@
-package source_test
+package source
 
 import (
 	"bufio"
@@ -10,8 +10,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/oncebox/oncebox/doctor/source"
 )
 
 // Lines in testdata say what is found there, and nothing else is.
@@ -36,7 +34,7 @@ func TestScan_FindsWhatIsWrongAndNothingElse(t *testing.T) {
 		}
 		require.NoError(t, lines.Err())
 	}
-	findings, err := source.Scan("testdata/...")
+	findings, err := Scan("testdata/...")
 	require.NoError(t, err)
 	var found []string
 	for _, one := range findings {
@@ -45,8 +43,8 @@ func TestScan_FindsWhatIsWrongAndNothingElse(t *testing.T) {
 	slices.Sort(expected)
 	slices.Sort(found)
 	require.Equal(t, expected, found)
-	for _, rule := range source.Rules() {
-		require.True(t, slices.ContainsFunc(expected, func(line string) bool { return strings.HasSuffix(line, " "+rule.Name) }), rule.Name)
+	for _, rule := range rules() {
+		require.True(t, slices.ContainsFunc(expected, func(line string) bool { return strings.HasSuffix(line, " "+rule.Rule) }), rule.Rule)
 	}
 }
 
@@ -54,15 +52,15 @@ func TestScan_AFileThatIsNoGoIsNamed(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "broken.go"), []byte("package"), 0o600))
-	_, err := source.Scan(dir)
+	_, err := Scan(dir)
 	require.ErrorContains(t, err, "broken.go:1")
-	_, err = source.Scan(filepath.Join(dir, "missing"))
+	_, err = Scan(filepath.Join(dir, "missing"))
 	require.ErrorContains(t, err, "missing")
 }
 
 func TestScan_LeavesOutWhatTheGoCommandDoes(t *testing.T) {
 	t.Parallel()
-	findings, err := source.Scan("./...")
+	findings, err := Scan("./...")
 	require.NoError(t, err)
 	require.Empty(t, findings, "testdata is below")
 }
@@ -91,7 +89,7 @@ func run(ctx context.Context, pool *sql.DB, st *postgres.SQLStore) {
 	for wiring, want := range map[string][]string{"db := pool": {"main.go:15", "main.go:16"}, "db := st.Joined()": {"main.go:16"}} {
 		dir := t.TempDir()
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), fmt.Appendf(nil, program, wiring), 0o600))
-		findings, err := source.Scan(dir)
+		findings, err := Scan(dir)
 		require.NoError(t, err)
 		var found []string
 		for _, one := range findings {
@@ -128,7 +126,7 @@ func run(ctx context.Context, pool *pgxpool.Pool, st *postgres.Store) {
 }`
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(program), 0o600))
-	findings, err := source.Scan(dir)
+	findings, err := Scan(dir)
 	require.NoError(t, err)
 	require.Len(t, findings, 1)
 	require.Equal(t, "main.go:18", filepath.Base(findings[0].Subject))

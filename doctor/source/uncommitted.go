@@ -15,14 +15,14 @@ import (
 // Code that shares memory around its statements takes them for committed when they return. In a handler they are not.
 
 var (
-	lockRule = doctor.Rule{
-		Name: "lock-in-handler", Severity: doctor.Risky,
+	lockRule = doctor.Finding{
+		Rule: "lock-in-handler", Severity: doctor.Risky,
 		Means:  "A handler holds a mutex around calls to the database",
 		Hurts:  "The mutex is released before the claim's COMMIT, so its next holder reads the old row, and an update is lost",
 		Remedy: "In place of the mutex, read the row with SELECT … FOR UPDATE. The consumer's Isolation helps only if nothing but its handlers writes the row. Ignore this for leased and unprotected handlers",
 	}
-	cacheRule = doctor.Rule{
-		Name: "cache-in-handler", Severity: doctor.Risky,
+	cacheRule = doctor.Finding{
+		Rule: "cache-in-handler", Severity: doctor.Risky,
 		Means:  "A handler fills a cache after it has written to the database",
 		Hurts:  "A rollback removes the row, but the cache keeps its ID, so later messages fail or skip their writes",
 		Remedy: "Cache only what was committed before the handler began. Ignore this for leased and unprotected handlers",

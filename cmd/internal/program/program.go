@@ -89,8 +89,8 @@ func (p Program[S]) connected(command *cobra.Command, use func(S) error) error {
 	return p.Connect(command, value, func(st S) error { return cli.Withheld(st, use(st)) })
 }
 
-var refused = doctor.Rule{
-	Name: "store-refused", Severity: doctor.Wrong,
+var refused = doctor.Finding{
+	Rule: "store-refused", Severity: doctor.Wrong,
 	Hurts: "Services wait or fail to start, and the doctor cannot examine the store", Remedy: "Do what the finding says",
 }
 

@@ -16,22 +16,22 @@ import (
 
 // The rules about MongoDB itself.
 var (
-	arbiter = doctor.Rule{
-		Name: "arbiter", Severity: doctor.Risky,
+	arbiter = doctor.Finding{
+		Rule: "arbiter", Severity: doctor.Risky,
 		Hurts: "While one member with data is down, nothing reaches a majority, so no message is handled", Remedy: "Replace the arbiter by a member with data",
 	}
-	notJournaled = doctor.Rule{
-		Name: "majority-not-journaled", Severity: doctor.Risky,
+	notJournaled = doctor.Finding{
+		Rule: "majority-not-journaled", Severity: doctor.Risky,
 		Hurts:  "If a majority of members restarts at once, the effects of acked messages can be lost",
 		Remedy: "Set writeConcernMajorityJournalDefault to true in the replica set's configuration",
 	}
-	apart = doctor.Rule{
-		Name: "tenant-apart", Severity: doctor.Risky,
+	apart = doctor.Finding{
+		Rule: "tenant-apart", Severity: doctor.Risky,
 		Hurts:  "A handler that writes there commits in two phases on two shards, which takes several times as long. Nothing is lost",
 		Remedy: "Name the collection in the Placement of Store.Shard, and let the balancer run. If no handler writes there, ignore this",
 	}
-	unexamined = doctor.Rule{
-		Name: "servers-unexamined", Severity: doctor.Advice,
+	unexamined = doctor.Finding{
+		Rule: "servers-unexamined", Severity: doctor.Advice,
 		Hurts: "A wrong shard key, placement or replica set goes unnoticed", Remedy: "Run the doctor as a user who has the role clusterMonitor too. Atlas' free and Flex clusters show this to no user",
 	}
 )

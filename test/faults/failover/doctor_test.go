@@ -3,6 +3,7 @@ package failover_test
 import (
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
@@ -28,7 +29,7 @@ func TestDoctor_APoolerIsFoundOnlyIfItForgetsStatements(t *testing.T) {
 		require.NoError(t, err)
 		facts, err := doctor.Gather(t.Context(), pool, st, migrations.Options{})
 		require.NoError(t, err)
-		return facts.Address.ForgetsStatements
+		return slices.ContainsFunc(doctor.Diagnose(facts), func(one doctor.Finding) bool { return one.Rule == "pooler-prepares" })
 	}
 	require.True(t, forgets(pooler.address("postgres")))
 	require.False(t, forgets(server.DSN))

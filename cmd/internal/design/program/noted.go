@@ -11,7 +11,6 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/oncebox/oncebox/cmd/internal/document"
 	"github.com/oncebox/oncebox/doctor"
-	"github.com/oncebox/oncebox/doctor/source"
 )
 
 // note adds a finding about the source. One about the transaction of a claim counts only where there is one.
@@ -29,13 +28,9 @@ func (r *reader) note(one doctor.Finding) {
 	if one.Rule == "pool-in-handler" && r.facts.Store.Known() { // its remedy is for PostgreSQL
 		return
 	}
-	means := one.Found
-	if i := slices.IndexFunc(source.Rules(), func(rule doctor.Rule) bool { return rule.Name == one.Rule }); i >= 0 {
-		means = source.Rules()[i].Means
-	}
 	found := design.Finding{
 		Rule: one.Rule, From: []document.Source{at},
-		Text: document.Textf("**%s.** %s. %s.", typeset(means), worded(strings.TrimSuffix(one.Hurts, ".")), worded(strings.TrimSuffix(one.Remedy, "."))),
+		Text: document.Textf("**%s.** %s. %s.", typeset(one.Means), worded(strings.TrimSuffix(one.Hurts, ".")), worded(strings.TrimSuffix(one.Remedy, "."))),
 	}
 	about := r.about(at)
 	if len(about) == 1 {
