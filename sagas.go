@@ -14,6 +14,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/msgtype"
 	"github.com/oncebox/oncebox/internal/sagas/address"
@@ -224,7 +225,7 @@ func (w *wired) lateness(ctx context.Context, from feedback.Envelope) error {
 func (c *core) retentionFor(from handle.Source) (longest time.Duration) {
 	for _, one := range c.sagaFacts {
 		if slices.Contains(one.sources, from) {
-			longest = max(longest, cmp.Or(one.retention, saga.DefaultRetention))
+			longest = max(longest, cmp.Or(one.retention, defaults.SagaRetention))
 		}
 	}
 	return longest

@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 )
@@ -30,7 +31,7 @@ func TestGuard_RetryInsideIsRefusedWithoutChain(t *testing.T) {
 		return bill(msg)
 	})
 	b.acked(order("1"), flaky)
-	require.ErrorIs(t, b.nacked(order("2"), flaky), consumer.ErrRanTwice)
+	require.ErrorIs(t, b.nacked(order("2"), flaky), engine.ErrRanTwice)
 	b.effects("1")
 }
 
@@ -54,7 +55,7 @@ func TestGuard_RetryInsideIsOnlyLoggedIfTheFailedRunsHaveLeftNothing(t *testing.
 	})
 	b.acked(order("1"), flaky)
 	require.Contains(t, log.String(), "put Retry outside")
-	require.ErrorIs(t, b.nacked(order("2"), flaky), consumer.ErrRanTwice)
+	require.ErrorIs(t, b.nacked(order("2"), flaky), engine.ErrRanTwice)
 	b.effects("1")
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// DefaultAnswerBytes bounds a stored answer.
-const DefaultAnswerBytes = 1 << 20
+// defaultAnswerBytes bounds a stored answer.
+const defaultAnswerBytes = 1 << 20
 
 // AEAD encrypts and decrypts stored answers, with the claim ID as associated data. Package consumer/sealed
 // provides an implementation with key rotation.
@@ -61,7 +61,7 @@ func (c AnswerConfig) withDefaults() AnswerConfig {
 		c.Policy = KeepAnswer
 	}
 	if c.MaxBytes == 0 {
-		c.MaxBytes = DefaultAnswerBytes
+		c.MaxBytes = defaultAnswerBytes
 	}
 	return c
 }

@@ -20,10 +20,6 @@ import (
 // A batch crosses the router as one empty message. So there are batches only where nothing between subscriber and consumer
 // needs to see each message, or where the program has promised that. The engine checks the rest.
 
-// LongestBatch is the time, 1 s, after which a batch starts no further handler. A running handler may still finish.
-// On Postgres, a batch ends sooner if another transaction waits for it.
-const LongestBatch = engine.LongestBatch
-
 // batchHandler is the argument of [Consumer.HandleAll].
 type batchHandler = func(context.Context, []*message.Message) error
 

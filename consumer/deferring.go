@@ -19,6 +19,7 @@ import (
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/engine/retrier"
 	"github.com/oncebox/oncebox/internal/headers"
@@ -27,12 +28,10 @@ import (
 
 // Defaults of [DeferConfig].
 const (
-	// DefaultDeferLimit lets 1 % of 10,000 messages a second fail for a quarter of an hour.
-	DefaultDeferLimit = 100_000
-	// DefaultDeferConcurrency fits into the smallest default pool of pgx.
-	DefaultDeferConcurrency = 4
-	// DefaultDeferPoll is how long a redriven message may wait.
-	DefaultDeferPoll = 2 * time.Second
+	// defaultDeferLimit lets 1 % of 10,000 messages a second fail for a quarter of an hour.
+	defaultDeferLimit = 100_000
+	// defaultDeferPoll is how long a redriven message may wait.
+	defaultDeferPoll = 2 * time.Second
 )
 
 // DeferConfig configures [Consumer.Defer]. The zero value works.
@@ -71,8 +70,8 @@ const (
 )
 
 func (c DeferConfig) withDefaults() DeferConfig {
-	c.OnDead, c.Limit = cmp.Or(c.OnDead, ContinueKey), cmp.Or(c.Limit, DefaultDeferLimit)
-	c.Concurrency, c.PollEvery = cmp.Or(c.Concurrency, DefaultDeferConcurrency), cmp.Or(c.PollEvery, DefaultDeferPoll)
+	c.OnDead, c.Limit = cmp.Or(c.OnDead, ContinueKey), cmp.Or(c.Limit, defaultDeferLimit)
+	c.Concurrency, c.PollEvery = cmp.Or(c.Concurrency, defaults.DeferConcurrency), cmp.Or(c.PollEvery, defaultDeferPoll)
 	return c
 }
 

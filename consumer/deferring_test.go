@@ -20,6 +20,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
@@ -252,7 +253,7 @@ func TestDefer_LaterMessagesPassADeadLetterAndItsRedriveIsNotPublished(t *testin
 		l.start()
 		l.send("a1", "a2")
 		require.Equal(t, []string{"a2"}, l.after(time.Hour))
-		require.Equal(t, consumer.DefaultMaxAttempts-1, l.count(consumer.EventFailed))
+		require.Equal(t, defaults.MaxAttempts-1, l.count(consumer.EventFailed))
 
 		l.fail("a1", nil)
 		l.fail("a3", dedup.RetryAfter(errNoAccount, time.Minute))

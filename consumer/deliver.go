@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/text/mask"
 )
@@ -99,7 +100,7 @@ func (c *core) deliver(ctx context.Context, d Delivery, handle func(context.Cont
 			c.shared.LogFault(ctx, slog.LevelWarn, "message has failed, and is retried",
 				append([]any{"topic", d.Topic, "cause", mask.Pattern(err.Error())}, engine.ClaimOf(err)...)...)
 		}
-		deadline.Sleep(ctx, min(delay.Or(DefaultNackDelay), MaxNackHold))
+		deadline.Sleep(ctx, min(delay.Or(defaults.NackDelay), MaxNackHold))
 	}
 	return fmt.Errorf("consumer %s: deliver: %w", c.config.Name, ctx.Err())
 }

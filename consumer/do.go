@@ -11,6 +11,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -65,7 +66,7 @@ func (c *core) warnOfIgnored(ctx context.Context, request Request) {
 	var ignored []string
 	for name, isSet := range map[string]bool{
 		"Fingerprint": c.config.Fingerprint != nil && request.Fingerprint == dedup.Fingerprint{},
-		"MaxAttempts": c.config.MaxAttempts != DefaultMaxAttempts,
+		"MaxAttempts": c.config.MaxAttempts != defaults.MaxAttempts,
 		"Stamp":       c.config.Stamp != nil, "Version": c.config.Version != nil, "Wants": c.config.Wants != nil,
 	} {
 		if isSet {

@@ -88,22 +88,6 @@ func (c *core) refuseSeveralHandlers(msg *message.Message, at *routercheck.Place
 	return true, c.shared.RefuseOrBury(ctx, &c.newIncoming(msg, dispatch{}).Message, class, err).Err()
 }
 
-// Errors of the checks before COMMIT. Each means that the handler or the middleware order is wrong, and
-// that nothing was committed.
-var (
-	// ErrAckedEarly means that the message was acked before COMMIT. The broker won't redeliver it, so it is
-	// stored as a dead letter.
-	ErrAckedEarly = engine.ErrAckedEarly
-	// ErrNackedEarly means that the handler nacked the message and reported success.
-	ErrNackedEarly = errors.New("message was nacked by the handler: return an error instead")
-	// ErrSwallowed means that a middleware between oncebox and the handler suppressed the handler's error,
-	// which would have committed a partial effect.
-	ErrSwallowed = errors.New("handler failed, and a middleware inside oncebox hid it: put PoisonQueue and the like outside (see consumer.Chain)")
-	// ErrRanTwice means that a middleware between oncebox and the handler ran it again in the
-	// same transaction.
-	ErrRanTwice = errors.New("handler ran more than once in one transaction: put Retry and the like outside (see consumer.Chain)")
-)
-
 // witness records the handler's own runs and error. [Chain] installs it next to the handler.
 type witness struct {
 	by   *core
@@ -157,7 +141,7 @@ func (in *incoming) runGuarded(ctx context.Context, handler message.HandlerFunc)
 	returned = true
 	switch {
 	case err != nil && !c.observes() && bell.Closed(msg.Acked()): // it won't be redelivered
-		return nil, dedup.Permanent(fmt.Errorf("%w: %w", ErrAckedEarly, err))
+		return nil, dedup.Permanent(fmt.Errorf("%w: %w", engine.ErrAckedEarly, err))
 	case err != nil:
 		return produced, err
 	case c.observes():
@@ -165,9 +149,9 @@ func (in *incoming) runGuarded(ctx context.Context, handler message.HandlerFunc)
 	case ackedOrNackedEarly(msg) != nil:
 		return nil, ackedOrNackedEarly(msg)
 	case seen.runs > 1:
-		return nil, ErrRanTwice
+		return nil, engine.ErrRanTwice
 	case seen.err != nil, msg.Metadata.Get(middleware.ReasonForPoisonedKey) != poisoned:
-		return nil, ErrSwallowed
+		return nil, engine.ErrSwallowed
 	case seen.buriedBy.Load() != nil:
 		err = fmt.Errorf("consumer %s, inside this one, has made a dead letter of the message: redrive that letter, and then this one", seen.buriedBy.Load().config.Name)
 		if c.leased { // its own effect may have happened, so its recovery path decides
@@ -200,7 +184,7 @@ func (in *incoming) refuseInnerRetry(ctx context.Context, tx store.Tracking, han
 	produced, err := in.runGuarded(counting, handler)
 	switch runs := counting.Runs.Load(); {
 	case err == nil && counting.Tainted.Load():
-		return nil, ErrRanTwice
+		return nil, engine.ErrRanTwice
 	case err == nil && runs > 1:
 		c.shared.LogFault(ctx, slog.LevelWarn, "a Retry has run the handler again in its transaction",
 			"risk", "if a failed run has used the transaction, all is rolled back, and an attempt is counted",
@@ -236,9 +220,9 @@ func (c *core) watchForPoisonQueue(ctx context.Context, msg *message.Message, er
 func ackedOrNackedEarly(msg *message.Message) error {
 	switch {
 	case bell.Closed(msg.Acked()):
-		return dedup.Permanent(ErrAckedEarly)
+		return dedup.Permanent(engine.ErrAckedEarly)
 	case bell.Closed(msg.Nacked()):
-		return ErrNackedEarly
+		return engine.ErrNackedEarly
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 )
@@ -30,11 +31,11 @@ func TestGuard_RefusesASuccessThatIsNone(t *testing.T) {
 		"nacked by the handler": {func(msg *message.Message) ([]*message.Message, error) {
 			msg.Nack()
 			return bill(msg)
-		}, consumer.ErrNackedEarly},
+		}, engine.ErrNackedEarly},
 		"messages to publish": {func(msg *message.Message) ([]*message.Message, error) {
 			_, err := bill(msg)
 			return []*message.Message{message.NewMessage("produced", nil)}, err
-		}, consumer.ErrNoTopic},
+		}, engine.ErrNoTopic},
 		"aborted transaction": {func(msg *message.Message) ([]*message.Message, error) {
 			tx, err := memory.TxFrom(msg.Context())
 			if err != nil {
@@ -80,7 +81,7 @@ func TestGuard_PoisonQueueInsideCommitsNoHalfEffect(t *testing.T) {
 	b := setup(t, nil)
 	poison, err := middleware.PoisonQueue(gochannel.NewGoChannel(gochannel.Config{}, watermill.NopLogger{}), "poison")
 	require.NoError(t, err)
-	require.ErrorIs(t, b.nacked(order("1"), poison(failing(errTax))), consumer.ErrSwallowed)
+	require.ErrorIs(t, b.nacked(order("1"), poison(failing(errTax))), engine.ErrSwallowed)
 	b.effects()
 }
 
@@ -104,7 +105,7 @@ func TestGuard_RetryInsideIsRefused(t *testing.T) {
 		return bill(msg)
 	}
 	_, err := chained(t, b, middleware.Retry{MaxRetries: 3}.Middleware, flaky)(order("1"))
-	require.ErrorIs(t, err, consumer.ErrRanTwice)
+	require.ErrorIs(t, err, engine.ErrRanTwice)
 	b.effects()
 }
 
@@ -113,7 +114,7 @@ func TestGuard_SwallowedErrorIsRefused(t *testing.T) {
 	b := setup(t, nil)
 	ignore := middleware.NewIgnoreErrors([]error{errTax}).Middleware
 	_, err := chained(t, b, ignore, failing(errTax))(order("1"))
-	require.ErrorIs(t, err, consumer.ErrSwallowed)
+	require.ErrorIs(t, err, engine.ErrSwallowed)
 	b.effects()
 }
 
@@ -241,7 +242,7 @@ func TestLeased_BehindInstantAckRunsNoHandler(t *testing.T) {
 	}
 	b.charged(1, "done")
 	b.dead(dedup.ClassPermanent)
-	require.Contains(t, b.letters()[0].Reason, consumer.ErrAckedEarly.Error())
+	require.Contains(t, b.letters()[0].Reason, engine.ErrAckedEarly.Error())
 }
 
 func TestLeased_AroundAHandlerTwiceIsRefusedByName(t *testing.T) {

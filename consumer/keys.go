@@ -18,6 +18,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/msgtype/decoded"
+	"github.com/oncebox/oncebox/internal/stored/keypart"
 	"github.com/oncebox/oncebox/internal/unavailable"
 )
 
@@ -153,7 +154,7 @@ func faultOf(k Keyer) error {
 type suspectName struct{ error }
 
 func vetName(name string) error {
-	if err := dedup.VetName(name); err != nil {
+	if err := keypart.VetName(name); err != nil {
 		return suspectName{fmt.Errorf("%w; if the producer writes it once and repeats it, as an event's own time, wrap the key in consumer.Sure", err)}
 	}
 	return nil
@@ -181,7 +182,7 @@ func beyondNames(fault error) (rest error) {
 }
 
 // Metadata takes the key from the named metadata entry, in the global scope. [New] rejects a name that
-// suggests a value that changes between retries; the check, dedup.VetName, is a heuristic that [Sure] lifts.
+// suggests a value that changes between retries, such as a time or a nonce. [Sure] lifts that check.
 func Metadata(name string) Keyer {
 	fault := vetName(name)
 	if name == "" {
@@ -392,7 +393,7 @@ func JSONFields(paths ...string) Keyer {
 		parts := make([]string, len(paths))
 		for i, path := range paths {
 			value := document.Lookup(path)
-			if value.Kind() == dedup.Absent {
+			if value.IsZero() {
 				return dedup.Key{}, fmt.Errorf("JSON field %q: %w", path, ErrNoKey)
 			}
 			if parts[i], err = value.KeyText(); err != nil {
@@ -465,7 +466,7 @@ func PayloadDigest(scope string, window time.Duration, instant func(msg *message
 
 // BusinessKey decodes a JSON payload into T and uses the result of pick as the key. K may be a string, an
 // integer, a UUID, or a struct of these, whose fields are joined. Types that vary with time or have no
-// exact text form are rejected; see dedup.VetType.
+// exact text form are rejected, such as durations, fractions and pointers.
 //
 // A zero key is an error, because a missing field decodes to zero. So is a struct key with a missing or null part, or
 // a key that depends on an integer that T holds as an inexact float64. To detect these, pick may be called again with
@@ -475,7 +476,7 @@ func PayloadDigest(scope string, window time.Duration, instant func(msg *message
 // In a struct, "", 0 and false are valid parts if the producer has sent them. For an optional part, decode the field into a
 // pointer, and supply a value when it is nil.
 func BusinessKey[T any, K comparable](pick func(T) K) Keyer {
-	fault := dedup.VetType(reflect.TypeFor[K]())
+	fault := keypart.VetType(reflect.TypeFor[K]())
 	if fault != nil {
 		fault = fmt.Errorf("%w; for an event's own time, use consumer.Sure(consumer.JSONFields(…)) or consumer.KeyOf", fault)
 	}
@@ -501,7 +502,7 @@ func BusinessKey[T any, K comparable](pick func(T) K) Keyer {
 		if err := sure(msg.Payload, body, pick, picked); err != nil {
 			return dedup.Key{}, err
 		}
-		return dedup.Key{Scope: dedup.Global, ID: onePart(dedup.KeyParts(picked))}, nil
+		return dedup.Key{Scope: dedup.Global, ID: onePart(keypart.Texts(picked))}, nil
 	}, fault, false, "BusinessKey(" + contract.Unseen + ")"}
 }
 

@@ -28,8 +28,6 @@ import (
 const (
 	// DefaultLease is how long a message waits after its process has died.
 	DefaultLease = 30 * time.Second
-	// DefaultNewKeys is 100, which is more new keys per minute than people and ordinary clients need.
-	DefaultNewKeys = engine.DefaultNewKeys
 )
 
 // LeasedConfig is the configuration of a leased consumer.
@@ -213,7 +211,7 @@ func (l *Leased) wrap(at *routercheck.Place, told dispatch, next message.Handler
 func (in *incoming) runLeased(ctx context.Context, handler message.HandlerFunc) (passedOn []*message.Message, err error) {
 	c := in.of
 	if !c.observes() && bell.Closed(in.msg.Acked()) { // no success could be recorded, and an outer timeout no longer applies
-		return nil, dedup.Permanent(dedup.NoEffect(ErrAckedEarly))
+		return nil, dedup.Permanent(dedup.NoEffect(engine.ErrAckedEarly))
 	}
 	in.reset()
 	made, err := in.runGuarded(ctx, handler)
@@ -271,8 +269,6 @@ func (w *wrapped) IsUnique(tag engine.Tag) bool {
 var (
 	// ErrNotLeased means that the context is not that of a leased handler.
 	ErrNotLeased = engine.ErrNotLeased
-	// ErrSettled means that the handler has returned.
-	ErrSettled = engine.ErrSettled
 )
 
 // Settle registers write to run in the transaction that records a leased handler's success. The context of

@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 )
@@ -262,7 +263,7 @@ func TestSettle_OnlyInsideALeasedHandler(t *testing.T) {
 		kept = msg.Context()
 		return nil, nil
 	})
-	require.ErrorIs(t, consumer.Settle(kept, nothing), consumer.ErrSettled)
+	require.ErrorIs(t, consumer.Settle(kept, nothing), engine.ErrSettled)
 }
 
 func TestNewLeased_NamesEveryFieldThatIsWrong(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -249,7 +250,7 @@ func TestLeased_MessagesOfOneScopeDoNotWaitUnlessTold(t *testing.T) {
 				return dedup.Key{Scope: "tenant", ID: msg.Metadata.Get("order_id")}, nil
 			})
 		})
-		for i := range consumer.DefaultNewKeys + 1 {
+		for i := range engine.DefaultNewKeys + 1 {
 			msg := order(fmt.Sprint(i))
 			consumer.WithNackDelay(msg) // the broker keeps it away
 			_, err := b.Middleware(b.charge)(msg)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 )
@@ -235,7 +236,7 @@ func TestDeliver_LogsAHandlerThatHangs(t *testing.T) {
 						return nil
 					})
 				}()
-				time.Sleep(2 * consumer.DefaultHandlerTimeout)
+				time.Sleep(2 * defaults.HandlerTimeout)
 				require.NotContains(t, s.said(), "hangs")
 				time.Sleep(6 * time.Second)
 				require.Equal(t, where != "nowhere", strings.Contains(s.said(), `level=ERROR msg="Handler hangs`))

@@ -2,7 +2,6 @@ package consumer
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"runtime"
 
@@ -99,7 +98,7 @@ func (in *incoming) runInTransaction(ctx context.Context, tx store.Tracking, han
 	c := in.of
 	in.reset()
 	if !c.observes() && bell.Closed(in.msg.Acked()) { // nothing could be committed, and an outer timeout no longer applies
-		return nil, dedup.Permanent(ErrAckedEarly)
+		return nil, dedup.Permanent(engine.ErrAckedEarly)
 	}
 	ctx = outbox.WithIncoming(ctx, in.msg)
 	produced, err := in.refuseInnerRetry(ctx, tx, handler)
@@ -116,14 +115,6 @@ func (c *core) passesOn(ctx context.Context) bool {
 	return c.observes() && message.PublisherNameFromCtx(ctx) != fmt.Sprintf("%T", outbox.Publisher{})
 }
 
-// Errors for messages that a handler returns. Such messages are never published outside the transaction.
-var (
-	// ErrNoOutbox means that the store has no outbox.
-	ErrNoOutbox = engine.ErrNoOutbox
-	// ErrNoTopic means that the handler was added without a topic to publish to.
-	ErrNoTopic = errors.New("handler returned messages, and has no topic to publish them to: add it by AddHandler, or publish through outbox.Publisher")
-)
-
 // send stores what the handler returned in its transaction, which ctx carries. The message's
 // own context may have ended with the handler.
 func (c *core) send(ctx context.Context, produced []*message.Message) error {
@@ -131,11 +122,11 @@ func (c *core) send(ctx context.Context, produced []*message.Message) error {
 		return nil
 	}
 	if c.roles.Appender == nil {
-		return ErrNoOutbox
+		return engine.ErrNoOutbox
 	}
 	topic := message.PublishTopicFromCtx(ctx)
 	if topic == "" {
-		return ErrNoTopic
+		return engine.ErrNoTopic
 	}
 	encoded, err := c.config.Outbox.EncodeAll(ctx, topic, produced...)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -57,7 +58,7 @@ func TestNackDelay_GrowsSoThatAMessageBridgesTwoMinutes(t *testing.T) {
 				b := setup(t, func(config *consumer.Config) { config.NackDelay, config.MaxAttempts = 0, 0 })
 				began := time.Now()
 				delays := b.paces(errTax, subscribers)
-				require.Len(t, delays, consumer.DefaultMaxAttempts-1)
+				require.Len(t, delays, defaults.MaxAttempts-1)
 				near(t, delays, 1, 2, 4, 8, 16, 30, 30, 30, 30)
 				require.Greater(t, time.Since(began), 110*time.Second)
 				require.Equal(t, time.Second, delays[0])

@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 )
@@ -91,7 +92,7 @@ func TestObserve_AHandlersContextEndsOnlyAfterThatOfItsDelivery(t *testing.T) {
 		}
 		time.Sleep(time.Hour)
 		stop()
-		time.Sleep(consumer.DefaultShutdownGrace - time.Second)
+		time.Sleep(defaults.ShutdownGrace - time.Second)
 		require.NoError(t, errors.Join(kept[0].Err(), kept[1].Err()))
 		<-kept[0].Done()
 		<-kept[1].Done()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 )
@@ -95,7 +96,7 @@ func TestReport_SaysHowTheConsumerIsSet(t *testing.T) {
 	require.True(t, at.Equal(got.Stamp))
 	require.Equal(t, store.Settings{
 		Path: "transactional", Front: "messages", Broker: "kafka",
-		Retention: consumer.DefaultRetention, Horizon: 24 * time.Hour, HandlerTimeout: consumer.DefaultHandlerTimeout, Concurrency: 7,
+		Retention: consumer.DefaultRetention, Horizon: 24 * time.Hour, HandlerTimeout: defaults.HandlerTimeout, Concurrency: 7,
 	}, got.Settings)
 }
 
@@ -115,7 +116,7 @@ func TestReport_SaysHowALeasedConsumerIsSet(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, st.reports, 1)
 	require.Equal(t, store.Settings{
-		Path: "leased", Front: "calls", Retention: consumer.DefaultRetention, HandlerTimeout: consumer.DefaultHandlerTimeout,
+		Path: "leased", Front: "calls", Retention: consumer.DefaultRetention, HandlerTimeout: defaults.HandlerTimeout,
 		Lease: consumer.DefaultLease, Recovery: string(dedup.Manual), Answers: "code", Fingerprint: true,
 	}, st.reports[0].Settings)
 	require.Zero(t, st.reports[0].Stamp)

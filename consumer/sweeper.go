@@ -13,6 +13,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/restore/age"
 	"github.com/oncebox/oncebox/internal/roles"
@@ -22,14 +23,10 @@ import (
 
 // Defaults of [SweeperConfig].
 const (
-	// DefaultSweepEvery keeps each pass small.
-	DefaultSweepEvery = 10 * time.Minute
 	// DefaultOutage is longer than most brokers keep their messages.
 	DefaultOutage = 30 * 24 * time.Hour
-	// DefaultTombstones is as long as most senders resend.
-	DefaultTombstones = 30 * 24 * time.Hour
-	// DefaultSweepPause leaves disk time for other work.
-	DefaultSweepPause = 50 * time.Millisecond
+	// defaultSweepPause leaves disk time for other work.
+	defaultSweepPause = 50 * time.Millisecond
 )
 
 // SweeperConfig is the configuration of a [Sweeper]. The zero value works.
@@ -102,11 +99,11 @@ func NewSweeper(st store.Sweeping, config SweeperConfig) (*Sweeper, error) {
 	if st == nil {
 		return nil, errors.New("new sweeper: store: missing")
 	}
-	config.Every = cmp.Or(config.Every, DefaultSweepEvery)
+	config.Every = cmp.Or(config.Every, defaults.SweepEvery)
 	config.Budget = cmp.Or(config.Budget, config.Every)
-	config.Pause = cmp.Or(config.Pause, DefaultSweepPause)
+	config.Pause = cmp.Or(config.Pause, defaultSweepPause)
 	config.Outage = cmp.Or(config.Outage, DefaultOutage)
-	config.Tombstones = cmp.Or(config.Tombstones, DefaultTombstones)
+	config.Tombstones = cmp.Or(config.Tombstones, defaults.Tombstones)
 	var wrong []error
 	for field, value := range map[string]time.Duration{
 		"Every": config.Every, "Budget": config.Budget, "Outage": config.Outage, "Letters": config.Letters, "Audit": config.Audit, "Published": config.Published,

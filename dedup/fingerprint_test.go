@@ -149,7 +149,7 @@ func TestFingerprint_GoValuesOfEveryKind(t *testing.T) {
 		made, err := schema.Fingerprint(map[string]dedup.Value{"f": value})
 		require.NoError(t, err)
 		before, twice := seen[string(made.Bytes())]
-		require.False(t, twice, "kinds %s and %s", before.Kind(), value.Kind())
+		require.False(t, twice, "values %v and %v", before, value)
 		seen[string(made.Bytes())] = value
 	}
 	zoned, err := schema.Fingerprint(map[string]dedup.Value{"f": dedup.Time(at.In(time.FixedZone("", 3600)))})

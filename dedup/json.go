@@ -17,8 +17,8 @@ import (
 const (
 	// MaxJSONBytes is the longest document that [ParseJSON] reads.
 	MaxJSONBytes = 1 << 20
-	// MaxJSONDepth is how deep objects and lists may be nested in what becomes a [Value].
-	MaxJSONDepth = 64
+	// maxJSONDepth is how deep objects and lists may be nested in what becomes a [Value].
+	maxJSONDepth = 64
 )
 
 // ParseJSON parses one document with exact numbers. Unlike encoding/json and the canonical JSON of RFC 8785, whose
@@ -132,8 +132,8 @@ func (s *nameStack) checkDistinct(node jsontree.Node) error {
 }
 
 func valueOf(node jsontree.Node, depth int) (Value, error) {
-	if depth > MaxJSONDepth {
-		return Value{}, fmt.Errorf("nested deeper than %d", MaxJSONDepth)
+	if depth > maxJSONDepth {
+		return Value{}, fmt.Errorf("nested deeper than %d", maxJSONDepth)
 	}
 	switch written := node.Raw(); written[0] {
 	case '{':
@@ -142,7 +142,7 @@ func valueOf(node jsontree.Node, depth int) (Value, error) {
 		return itemsOf(node, depth)
 	case '"':
 		text := string(node.ExactText())
-		return Value{kind: StringKind, text: text, halves: !utf8.ValidString(text)}, nil
+		return Value{kind: stringKind, text: text, halves: !utf8.ValidString(text)}, nil
 	case 'n':
 		return NullValue(), nil
 	case 't', 'f':
@@ -181,5 +181,5 @@ func itemsOf(list jsontree.Node, depth int) (Value, error) {
 		}
 		items = append(items, item)
 	}
-	return sequenceOf(ListKind, items), nil
+	return sequenceOf(listKind, items), nil
 }

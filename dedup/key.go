@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -164,3 +165,16 @@ func (k Key) LogValue() slog.Value { return slog.StringValue(k.String()) }
 
 // MarshalText returns the short digest, from which the key cannot be recovered.
 func (k Key) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
+
+// JoinParts joins length-prefixed parts into one id, so that different lists never give the same id: ("a", "bc") is
+// 1:a,2:bc and ("ab", "c") is 2:ab,1:c.
+func JoinParts(parts ...string) string {
+	joined := make([]byte, 0, 256)
+	for i, part := range parts {
+		if i > 0 {
+			joined = append(joined, ',')
+		}
+		joined = append(append(strconv.AppendInt(joined, int64(len(part)), 10), ':'), part...)
+	}
+	return string(joined)
+}

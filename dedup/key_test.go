@@ -106,3 +106,15 @@ func FuzzKey(f *testing.F) {
 		require.Equal(t, key, again)
 	})
 }
+
+func FuzzJoinParts(f *testing.F) {
+	f.Add("a", "bc", "ab", "c")
+	f.Add("1:a,", "", "1:a", ",")
+	f.Fuzz(func(t *testing.T, a, b, c, d string) {
+		if a != c || b != d {
+			require.NotEqual(t, dedup.JoinParts(a, b), dedup.JoinParts(c, d))
+		}
+		require.NotEqual(t, dedup.JoinParts(a, b), dedup.JoinParts(dedup.JoinParts(a, b)))
+		require.NotEqual(t, dedup.JoinParts(a), dedup.JoinParts(a, b))
+	})
+}

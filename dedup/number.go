@@ -70,14 +70,14 @@ func numberOf(digits string, scale int) Value {
 	unsigned := strings.TrimPrefix(digits, "-")
 	switch leading := scale - len(unsigned); {
 	case -scale > fewZeros:
-		return Value{kind: IntKind, text: digits, zeros: uint16(-scale), zerosAt: uint16(len(digits))}
+		return Value{kind: intKind, text: digits, zeros: uint16(-scale), zerosAt: uint16(len(digits))}
 	case scale <= 0:
-		return Value{kind: IntKind, text: digits + allZeros[:-scale]}
+		return Value{kind: intKind, text: digits + allZeros[:-scale]}
 	case leading > fewZeros:
 		text := placePoint(digits, len(unsigned))
-		return Value{kind: DecimalKind, text: text, zeros: uint16(leading), zerosAt: uint16(len(text) - len(unsigned))}
+		return Value{kind: decimalKind, text: text, zeros: uint16(leading), zerosAt: uint16(len(text) - len(unsigned))}
 	}
-	return Value{kind: DecimalKind, text: placePoint(digits, scale)}
+	return Value{kind: decimalKind, text: placePoint(digits, scale)}
 }
 
 // placePoint writes digits × 10^-scale with exactly scale digits behind the point.

@@ -151,13 +151,13 @@ func (s Schema) stranger(values map[string]Value) string {
 
 // normalize applies the field's options.
 func (f Field) normalize(v Value) (Value, error) {
-	if f.NullAsAbsent && v.kind == Null {
+	if f.NullAsAbsent && v.kind == nullKind {
 		v = Value{}
 	}
-	if v.kind == Absent {
+	if v.kind == absentKind {
 		v = f.Default
 	}
-	if v.kind == StringKind {
+	if v.kind == stringKind {
 		if f.Trim {
 			v.text = strings.TrimSpace(v.text)
 		}
@@ -168,10 +168,10 @@ func (f Field) normalize(v Value) (Value, error) {
 			v.text = strings.ToUpper(v.text)
 		}
 	}
-	if f.Set && v.kind == ListKind {
+	if f.Set && v.kind == listKind {
 		v = Set(v.within().items...)
 	}
-	if f.Decimal && v.kind != Absent && v.kind != Null {
+	if f.Decimal && v.kind != absentKind && v.kind != nullKind {
 		return v.toScale(f.Scale)
 	}
 	return v, nil
@@ -180,7 +180,7 @@ func (f Field) normalize(v Value) (Value, error) {
 // toScale reads v as an amount with exactly scale digits behind the point.
 func (v Value) toScale(scale int) (Value, error) {
 	switch v.kind {
-	case StringKind, IntKind, DecimalKind:
+	case stringKind, intKind, decimalKind:
 	default:
 		return Value{}, fmt.Errorf("is of kind %s, not an amount", v.kind)
 	}
@@ -194,5 +194,5 @@ func (v Value) toScale(scale int) (Value, error) {
 	if digits != "0" {
 		digits += strings.Repeat("0", scale-has)
 	}
-	return Value{kind: DecimalKind, text: placePoint(digits, scale)}, nil
+	return Value{kind: decimalKind, text: placePoint(digits, scale)}, nil
 }

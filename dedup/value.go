@@ -9,38 +9,39 @@ import (
 	"time"
 )
 
-// Kind tells values apart that would print alike: the string "1" and the number 1, a
+// valueKind tells values apart that would print alike: the string "1" and the number 1, a
 // missing field, a null and an empty string.
-type Kind byte
+type valueKind byte
 
 // The kinds of values. Their numbers are part of the encoding and never change.
 const (
-	Absent Kind = iota
-	Null
-	StringKind
-	IntKind
-	DecimalKind
-	BoolKind
-	BytesKind
-	TimeKind
-	JSONKind
-	ListKind
-	SetKind
+	absentKind valueKind = iota
+	nullKind
+	stringKind
+	intKind
+	decimalKind
+	boolKind
+	bytesKind
+	timeKind
+	jsonKind
+	listKind
+	setKind
 )
 
 var kindNames = [...]string{"absent", "null", "string", "int", "decimal", "bool", "bytes", "time", "json", "list", "set"}
 
-func (k Kind) String() string {
+func (k valueKind) String() string {
 	if int(k) < len(kindNames) {
 		return kindNames[k]
 	}
 	return "unknown"
 }
 
-// Value is a field's value of one [Kind]. The zero Value is absent.
+// Value is a field's value. Values of different kinds, such as the string "1" and the number 1, differ. The zero Value
+// is absent.
 type Value struct {
 	_      [0]func() // == would compare the addresses of contents
-	kind   Kind
+	kind   valueKind
 	halves bool // text has unpaired surrogates, so it is not valid UTF-8
 	// zeros counts those that are left out of a number's text, at the byte zerosAt: 1e399 has 400 digits.
 	zeros, zerosAt uint16
@@ -71,17 +72,17 @@ type member struct {
 	value Value
 }
 
-// Kind returns the value's kind.
-func (v Value) Kind() Kind { return v.kind }
+// IsZero reports whether the value is absent.
+func (v Value) IsZero() bool { return v.kind == absentKind }
 
 // NullValue returns a null value.
-func NullValue() Value { return Value{kind: Null} }
+func NullValue() Value { return Value{kind: nullKind} }
 
 // String returns a string value. s must be valid UTF-8, or [Schema.Fingerprint] refuses it.
-func String(s string) Value { return Value{kind: StringKind, text: s} }
+func String(s string) Value { return Value{kind: stringKind, text: s} }
 
 // Int returns an integer value.
-func Int(i int64) Value { return Value{kind: IntKind, text: strconv.FormatInt(i, 10)} }
+func Int(i int64) Value { return Value{kind: intKind, text: strconv.FormatInt(i, 10)} }
 
 // Number reads a number of any size exactly, as it is written in JSON. One without a
 // fraction is an int, however it is written: 1, 1.0 and 1e0 are the same. It fails on what
@@ -95,29 +96,29 @@ func Number(text string) (Value, error) {
 }
 
 // Bool returns a boolean value.
-func Bool(b bool) Value { return Value{kind: BoolKind, text: strconv.FormatBool(b)} }
+func Bool(b bool) Value { return Value{kind: boolKind, text: strconv.FormatBool(b)} }
 
 // Bytes returns a value of raw bytes.
-func Bytes(b []byte) Value { return Value{kind: BytesKind, text: string(b)} }
+func Bytes(b []byte) Value { return Value{kind: bytesKind, text: string(b)} }
 
 // Time returns a time value, ignoring the zone. Do not fingerprint a time that varies between retries.
 func Time(t time.Time) Value {
-	return Value{kind: TimeKind, text: t.UTC().Round(0).Format(time.RFC3339Nano)}
+	return Value{kind: timeKind, text: t.UTC().Round(0).Format(time.RFC3339Nano)}
 }
 
 // List returns a sequence, in which order and repetition matter.
-func List(items ...Value) Value { return sequenceOf(ListKind, slices.Clone(items)) }
+func List(items ...Value) Value { return sequenceOf(listKind, slices.Clone(items)) }
 
 // Set returns a collection that ignores order and repetition.
-func Set(items ...Value) Value { return sequenceOf(SetKind, slices.Clone(items)) }
+func Set(items ...Value) Value { return sequenceOf(setKind, slices.Clone(items)) }
 
 // sequenceOf returns a list or a set, which keeps items.
-func sequenceOf(kind Kind, items []Value) Value {
+func sequenceOf(kind valueKind, items []Value) Value {
 	if len(items) == 0 {
 		return Value{kind: kind}
 	}
 	within := &contents{items: items, invalid: slices.ContainsFunc(items, Value.invalid)}
-	if kind == SetKind {
+	if kind == setKind {
 		slices.SortFunc(items, compareEncoded)
 		within.items = slices.CompactFunc(items, func(a, b Value) bool { return compareEncoded(a, b) == 0 })
 	}
@@ -139,7 +140,7 @@ func Object(members map[string]Value) Value {
 // objectOf returns a JSON object, which keeps members. Their names must differ.
 func objectOf(members []member) Value {
 	if len(members) == 0 {
-		return Value{kind: JSONKind}
+		return Value{kind: jsonKind}
 	}
 	slices.SortFunc(members, func(a, b member) int { return strings.Compare(a.name, b.name) })
 	within := &contents{named: &members}
@@ -147,7 +148,7 @@ func objectOf(members []member) Value {
 		within.size += countBytes + int64(len(one.name)) + one.value.size()
 		within.invalid = within.invalid || one.value.invalid()
 	}
-	return Value{kind: JSONKind, contents: within}
+	return Value{kind: jsonKind, contents: within}
 }
 
 // within returns the contents, which are empty for a scalar.
@@ -179,9 +180,9 @@ func (v Value) Lookup(path string) Value {
 // [Key.Canonical].
 func (v Value) KeyText() (string, error) {
 	switch v.kind {
-	case StringKind, IntKind:
+	case stringKind, intKind:
 		return v.written(), nil
-	case Absent:
+	case absentKind:
 		return "", errors.New("is missing")
 	}
 	return "", fmt.Errorf("is of kind %s, which can't name an intent", v.kind)

@@ -25,7 +25,7 @@ const countBytes = 8
 
 // size is the length of the value's encoding, in bytes.
 func (v Value) size() int64 {
-	if v.kind == Absent || v.kind == Null {
+	if v.kind == absentKind || v.kind == nullKind {
 		return 1
 	}
 	return 1 + countBytes + int64(len(v.text)) + int64(v.zeros) + v.within().size
@@ -38,7 +38,7 @@ func (v Value) count() int {
 
 // invalid reports whether the value is or holds a string that can't be encoded.
 func (v Value) invalid() bool {
-	return v.kind == StringKind && !v.halves && !utf8.ValidString(v.text) || v.within().invalid
+	return v.kind == stringKind && !v.halves && !utf8.ValidString(v.text) || v.within().invalid
 }
 
 // compareEncoded orders values as the bytes of their encodings do.
@@ -47,14 +47,14 @@ func compareEncoded(a, b Value) int {
 		return order
 	}
 	switch a.kind {
-	case ListKind, SetKind:
+	case listKind, setKind:
 		return slices.CompareFunc(a.within().items, b.within().items, func(a, b Value) int {
 			if a.size() != b.size() {
 				return cmp.Compare(a.size(), b.size())
 			}
 			return compareEncoded(a, b)
 		})
-	case JSONKind:
+	case jsonKind:
 		return slices.CompareFunc(a.within().members(), b.within().members(), func(a, b member) int {
 			if order := cmp.Or(cmp.Compare(len(a.name), len(b.name)), strings.Compare(a.name, b.name)); order != 0 {
 				return order
@@ -112,8 +112,8 @@ func (e *encoder) value(v Value) {
 	}
 	e.buffer = append(e.buffer, byte(v.kind))
 	switch v.kind {
-	case Absent, Null:
-	case ListKind, SetKind, JSONKind:
+	case absentKind, nullKind:
+	case listKind, setKind, jsonKind:
 		e.buffer = appendCount(e.buffer, int64(v.count()))
 		for _, item := range v.within().items {
 			e.sized(item)
@@ -122,7 +122,7 @@ func (e *encoder) value(v Value) {
 			e.part(one.name)
 			e.value(one.value)
 		}
-	case IntKind, DecimalKind:
+	case intKind, decimalKind:
 		e.buffer = v.appendWritten(appendCount(e.buffer, int64(v.count())))
 	default:
 		e.part(v.text)

@@ -92,7 +92,13 @@ func TestFingerprint_OfRandomValuesIsAsReleased(t *testing.T) {
 			note(schema.Fingerprint(map[string]dedup.Value{field.Name: d.value(3)}))
 			number, err := dedup.Number(d.number())
 			text, _ := number.KeyText()
-			fmt.Fprintln(all, number.Kind(), text, err)
+			kind := "int"
+			if number.IsZero() {
+				kind = "absent"
+			} else if text == "" {
+				kind = "decimal"
+			}
+			fmt.Fprintln(all, kind, text, err)
 			field.Decimal = true
 			note(dedup.Schema{Action: "draw", Fields: []dedup.Field{field}}.Fingerprint(map[string]dedup.Value{field.Name: number}))
 		}

@@ -12,18 +12,15 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/engine/greeting"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/store"
 )
 
 const (
-	// DefaultLease outlasts a database failover.
-	DefaultLease = time.Minute
-	// DefaultMaxAttempts is enough for transient failures.
-	DefaultMaxAttempts = 3
-	// LongestRun is the time after which a run's context is canceled.
-	LongestRun = 14 * 24 * time.Hour
+	// longestRun is the time after which a run's context is canceled.
+	longestRun = 14 * 24 * time.Hour
 
 	// onTime is how late a run may start and still count as on time, so that a database restart misses no run.
 	onTime = time.Minute
@@ -97,8 +94,8 @@ func (c Config) withDefaults() Config {
 		c.Recovery = dedup.SafeToRepeat
 	}
 	c.CatchUp = cmp.Or(c.CatchUp, Latest)
-	c.Lease = cmp.Or(c.Lease, DefaultLease)
-	c.MaxAttempts = cmp.Or(c.MaxAttempts, DefaultMaxAttempts)
+	c.Lease = cmp.Or(c.Lease, defaults.JobLease)
+	c.MaxAttempts = cmp.Or(c.MaxAttempts, defaults.JobMaxAttempts)
 	if c.CatchUp == Never {
 		c.MaxLate = cmp.Or(c.MaxLate, onTime)
 	}
@@ -132,11 +129,11 @@ func (c Config) validate() error {
 func (c Config) leased() consumer.LeasedConfig {
 	recovery := consumer.Manual()
 	if c.Recovery == dedup.SafeToRepeat {
-		recovery = consumer.SafeToRepeat(100 * LongestRun) // MaxAttempts is the limit
+		recovery = consumer.SafeToRepeat(100 * longestRun) // MaxAttempts is the limit
 	}
 	return consumer.LeasedConfig{
 		Config: consumer.Config{
-			Name: c.Name, Key: consumer.NoMessages(), HandlerTimeout: LongestRun, ShutdownGrace: c.ShutdownGrace, BusyHold: -1,
+			Name: c.Name, Key: consumer.NoMessages(), HandlerTimeout: longestRun, ShutdownGrace: c.ShutdownGrace, BusyHold: -1,
 			MaxAttempts: c.MaxAttempts, Tracer: c.Tracer, OnEvent: c.ownEvents(), Logger: c.Logger,
 		},
 		Recovery: recovery, Lease: c.Lease, NewKeys: -1, Answers: consumer.AnswerConfig{Policy: consumer.KeepNothing},
@@ -176,7 +173,7 @@ func (c Config) ownEvents() func(context.Context, consumer.Event) {
 // settings are those that the job reports.
 func (c Config) settings() store.Settings {
 	return store.Settings{
-		Path: "leased", Front: "schedule", Retention: consumer.DefaultRetention, HandlerTimeout: LongestRun,
+		Path: "leased", Front: "schedule", Retention: consumer.DefaultRetention, HandlerTimeout: longestRun,
 		Lease: c.Lease, Recovery: string(c.Recovery), Answers: string(consumer.KeepNothing),
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/jobs"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
@@ -307,7 +308,7 @@ func TestJob_ARunThatEndsItsProcessAgainAndAgainIsGivenUp(t *testing.T) {
 		}
 		lease, _, err := b.Take(t.Context(), claim)
 		require.NoError(t, err)
-		for range jobs.DefaultMaxAttempts - 1 {
+		for range defaults.JobMaxAttempts - 1 {
 			time.Sleep(time.Minute)
 			lease, err = b.Reclaim(t.Context(), claim, lease.LockVersion)
 			require.NoError(t, err)
@@ -394,7 +395,7 @@ func TestJob_AShutdownLetsARunEndOrHandsItOver(t *testing.T) {
 				b.began()
 				stopped := time.Now()
 				stop()
-				require.LessOrEqual(t, time.Since(stopped), consumer.DefaultShutdownGrace+time.Second)
+				require.LessOrEqual(t, time.Since(stopped), defaults.ShutdownGrace+time.Second)
 				time.Sleep(20 * time.Second)
 				require.Equal(t, c.again, b.began())
 			})
@@ -468,7 +469,7 @@ func TestJob_AWriteThatFailsInTheEndIsTheReason(t *testing.T) {
 		})
 		defer b.start()()
 		time.Sleep(70 * time.Minute)
-		require.Len(t, b.began(), jobs.DefaultMaxAttempts)
+		require.Len(t, b.began(), defaults.JobMaxAttempts)
 		failed := b.records(store.ChooseFailed)
 		require.Len(t, failed, 1)
 		require.Contains(t, failed[0].Reason, "no such column")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/stored/jobrun"
 	"github.com/oncebox/oncebox/jobs"
 	"github.com/oncebox/oncebox/store"
@@ -93,7 +94,7 @@ func TestSettle_WritesThatFailAreTriedAgainLikeTheFunction(t *testing.T) {
 		})
 		defer b.start()()
 		time.Sleep(time.Hour + 5*time.Minute)
-		require.Len(t, b.began(), jobs.DefaultMaxAttempts)
+		require.Len(t, b.began(), defaults.JobMaxAttempts)
 		require.Len(t, b.records(store.ChooseFailed), 1)
 		require.Empty(t, b.records(store.ChooseUnresolved))
 	})

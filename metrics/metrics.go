@@ -9,8 +9,8 @@ import (
 	"github.com/oncebox/oncebox/internal/engine/greeting"
 )
 
-// DefaultMaxNames is the default of [Config.MaxNames]. Most programs have fewer consumers.
-const DefaultMaxNames = 100
+// defaultMaxNames is the default of [Config.MaxNames]. Most programs have fewer consumers.
+const defaultMaxNames = 100
 
 // Config is the configuration of [New]. The zero Config works.
 type Config struct {
@@ -43,7 +43,7 @@ func New(config Config) (*Metrics, error) {
 		config.Registerer = prometheus.DefaultRegisterer
 	}
 	if config.MaxNames == 0 {
-		config.MaxNames = DefaultMaxNames
+		config.MaxNames = defaultMaxNames
 	}
 	if config.MaxNames < 0 {
 		return nil, fmt.Errorf("new metrics: MaxNames: %d is negative", config.MaxNames)

@@ -19,10 +19,10 @@ import (
 
 // Defaults of [StoreConfig].
 const (
-	// DefaultLookEvery is the default of [StoreConfig.Every]. It matches the usual scrape interval.
-	DefaultLookEvery = 15 * time.Second
-	// DefaultLookTimeout is the default of [StoreConfig.Timeout]: ample for a read, and short for a scrape.
-	DefaultLookTimeout = 3 * time.Second
+	// defaultLookEvery is the default of [StoreConfig.Every]. It matches the usual scrape interval.
+	defaultLookEvery = 15 * time.Second
+	// defaultLookTimeout is the default of [StoreConfig.Timeout]: ample for a read, and short for a scrape.
+	defaultLookTimeout = 3 * time.Second
 )
 
 // StoreConfig is the configuration of [Metrics.WatchStore]. The zero StoreConfig works.
@@ -58,7 +58,7 @@ func (m *Metrics) WatchStore(st Store, config StoreConfig) error {
 		field string
 		value *time.Duration
 		usual time.Duration
-	}{{"Every", &config.Every, DefaultLookEvery}, {"Timeout", &config.Timeout, DefaultLookTimeout}, {"Outage", &config.Outage, 30 * 24 * time.Hour}} {
+	}{{"Every", &config.Every, defaultLookEvery}, {"Timeout", &config.Timeout, defaultLookTimeout}, {"Outage", &config.Outage, 30 * 24 * time.Hour}} {
 		if *one.value < 0 {
 			return fmt.Errorf("watch store: %s: %v is negative", one.field, *one.value)
 		}

@@ -55,10 +55,10 @@ func TestStore_IsLookedAtOnceForAllScrapes(t *testing.T) {
 		require.InDelta(t, 1, gathered(t, registry)["oncebox_store_up"], 0)
 
 		st.hangs.Store(true)
-		time.Sleep(metrics.DefaultLookEvery)
+		time.Sleep(15 * time.Second)
 		began := time.Now()
 		scrape()
-		require.Equal(t, metrics.DefaultLookTimeout, time.Since(began))
+		require.Equal(t, 3*time.Second, time.Since(began))
 		require.EqualValues(t, 2, st.looks.Load())
 		all := gathered(t, registry)
 		require.InDelta(t, 0, all["oncebox_store_up"], 0)

@@ -8,9 +8,6 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// DefaultKeepPublished leaves a day to look into what was sent.
-const DefaultKeepPublished = 24 * time.Hour
-
 const (
 	// leastKeepPublished bounds how often a busy outbox changes its slot, which costs the database up to a second.
 	leastKeepPublished = time.Minute

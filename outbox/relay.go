@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/destination"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/metered"
 	"github.com/oncebox/oncebox/internal/roles"
@@ -96,7 +97,7 @@ func (c RelayConfig) withDefaults() RelayConfig {
 	orDuration(&c.LeaseFor, max(15*time.Second, c.PollMax))
 	orDuration(&c.RetryMin, time.Second)
 	orDuration(&c.RetryMax, 5*time.Minute)
-	orDuration(&c.KeepPublished, DefaultKeepPublished)
+	orDuration(&c.KeepPublished, defaults.KeepPublished)
 	orDuration(&c.ShutdownGrace, 10*time.Second)
 	if c.OnDead == "" {
 		c.OnDead = HoldKey

@@ -30,7 +30,7 @@ func (r *Runner) Answer(msg *message.Message) error {
 	if errors.Is(err, errHarmless) {
 		return nil
 	}
-	for _, final := range []error{ErrNotAwaited, store.ErrNoSaga, ErrNoSagaHeaders, errForeign} {
+	for _, final := range []error{ErrNotAwaited, store.ErrNoSaga, address.ErrMissing, errForeign} {
 		if errors.Is(err, final) {
 			err = dedup.Permanent(err)
 		}
@@ -52,7 +52,7 @@ func (r *Runner) answer(ctx context.Context, msg *message.Message) error {
 	case refused:
 		out.err = errors.New("refused by the service: " + msg.Metadata.Get(address.Reason))
 	default:
-		return fmt.Errorf("%w: %s is missing or wrong", ErrNoSagaHeaders, address.Outcome)
+		return fmt.Errorf("%w: %s is missing or wrong", address.ErrMissing, address.Outcome)
 	}
 	restored := r.restores.Known() // a read needs a second connection, so only the time around a restore pays for it
 	if restore.IsPassedOn(ctx) {

@@ -29,7 +29,7 @@ func (e *effort) askSource(ctx context.Context, deadline time.Time) outcome {
 	if own.ask == nil || e.found.Undoing {
 		return outcome{what: overdue}
 	}
-	asking, cancel := context.WithTimeout(ctx, min(DefaultTimeout, e.config.Lease/2))
+	asking, cancel := context.WithTimeout(ctx, min(defaultTimeout, e.config.Lease/2))
 	defer cancel()
 	data, happened, err := func() (_ []byte, _ bool, err error) {
 		defer func() {
@@ -44,7 +44,7 @@ func (e *effort) askSource(ctx context.Context, deadline time.Time) outcome {
 		return outcome{what: succeeded, data: data, note: noteAsked}
 	case err == nil:
 		return outcome{what: overdue}
-	case ctx.Err() != nil || late < min(max(own.timeout, shortestDoubt), DefaultAnswerTimeout):
+	case ctx.Err() != nil || late < min(max(own.timeout, shortestDoubt), defaultAnswerTimeout):
 		return outcome{err: fmt.Errorf("ask its source: %w", err), delay: pauseAfter(deadline)}
 	}
 	return outcome{what: condemned, err: fmt.Errorf("its source can't say whether the event has happened: mark the step as done if so, "+

@@ -87,7 +87,7 @@ func (p plan) after(state store.SagaState, out outcome) (store.SagaState, error)
 func (d *definition) answerTimeout(state store.SagaState) time.Duration {
 	timeout := d.timeout(state)
 	if _, back := d.plan.abandon(state); state.Undoing || !back {
-		return max(timeout, DefaultAnswerTimeout) // on expiry the instance needs an operator
+		return max(timeout, defaultAnswerTimeout) // on expiry the instance needs an operator
 	}
 	return timeout
 }

@@ -18,9 +18,6 @@ import (
 
 // This file is for services that handle commands. They do not need the saga's definition.
 
-// ErrNoSagaHeaders is returned for a message that is neither a saga's command nor an answer to one.
-var ErrNoSagaHeaders = address.ErrMissing
-
 // Done returns the answer that a command has taken effect. payload is passed to the saga, and may be nil. On a router, return
 // the answer from the command's handler, so that it is stored with the effect. It continues the command's trace, and has
 // its correlation ID. In a service, oncebox.HandleCommand answers by itself.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/store"
@@ -14,12 +15,10 @@ import (
 
 // Defaults of a [Definition].
 const (
-	// DefaultRetention is the default of [Definition.Retention]. It covers the resend period of most senders.
-	DefaultRetention = 30 * 24 * time.Hour
-	// DefaultTimeout is the default of [Step.Timeout] for local actions. It is ample for a transaction.
-	DefaultTimeout = 30 * time.Second
-	// DefaultAnswerTimeout is the default of [Step.Timeout] for commands. It is ample for a healthy service.
-	DefaultAnswerTimeout = 15 * time.Minute
+	// defaultTimeout is the default of [Step.Timeout] for local actions. It is ample for a transaction.
+	defaultTimeout = 30 * time.Second
+	// defaultAnswerTimeout is the default of [Step.Timeout] for commands. It is ample for a healthy service.
+	defaultAnswerTimeout = 15 * time.Minute
 )
 
 // Definition describes a saga as a sequence of steps with their compensations. T is the saga's data. It is stored as
@@ -121,7 +120,7 @@ func (d Definition[T]) withDefaults() Definition[T] {
 		d.Version = 1
 	}
 	if d.Retention == 0 {
-		d.Retention = DefaultRetention
+		d.Retention = defaults.SagaRetention
 	}
 	if d.MaxDataBytes == 0 {
 		d.MaxDataBytes = store.MaxSagaDataBytes
@@ -148,9 +147,9 @@ func (s Step[T]) withDefaults() Step[T] {
 // timeout returns the default of [Step].Timeout.
 func (k kind) timeout() time.Duration {
 	if k == commanded {
-		return DefaultAnswerTimeout
+		return defaultAnswerTimeout
 	}
-	return DefaultTimeout
+	return defaultTimeout
 }
 
 // validate returns an error that names every invalid field.

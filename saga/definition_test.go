@@ -89,7 +89,7 @@ func TestNewRunner_TakesEachLimitAndNothingBeyondIt(t *testing.T) {
 		{"MaxDeaths", saga.RunnerConfig{MaxDeaths: 3}, saga.RunnerConfig{MaxDeaths: 2}},
 		{"AnswerTopic", saga.RunnerConfig{AnswerTopic: longest}, saga.RunnerConfig{AnswerTopic: longest + "a"}},
 		{"AnswerTopic", saga.RunnerConfig{AnswerTopic: "answers"}, saga.RunnerConfig{AnswerTopic: "\xff"}},
-		{"Lease", saga.RunnerConfig{Lease: saga.DefaultTimeout + 1}, saga.RunnerConfig{Lease: saga.DefaultTimeout}},
+		{"Lease", saga.RunnerConfig{Lease: 30*time.Second + 1}, saga.RunnerConfig{Lease: 30 * time.Second}},
 	} {
 		_, err := saga.NewRunner(b.store, row.limit, checkout)
 		require.NoError(t, err, row.field)

@@ -40,7 +40,7 @@ func ruled(name string, rules []byte) (*definition, error) {
 			Pivot: one.Pivot && i < len(stored)-1, // the last step is an implicit pivot
 		}
 		if one.Event {
-			handle.Of(&step.Do).Event, step.Timeout = new(handle.Event), DefaultAnswerTimeout
+			handle.Of(&step.Do).Event, step.Timeout = new(handle.Event), defaultAnswerTimeout
 		}
 		if one.Harmless {
 			step.NoCompensation = "stored"

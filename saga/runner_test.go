@@ -158,7 +158,7 @@ func TestRunner_ConflictsAreRepeatedUntilTheStepsTimeoutAndThenCount(t *testing.
 		ended := b.end(checkout, "order-1")
 		require.Equal(t, store.SagaRolledBack, ended.Status)
 		require.Equal(t, []string{"reserve", "release"}, ended.Data.Trail)
-		require.GreaterOrEqual(t, time.Since(began), 3*saga.DefaultTimeout)
+		require.GreaterOrEqual(t, time.Since(began), 3*30*time.Second)
 	})
 }
 

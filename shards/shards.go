@@ -14,9 +14,9 @@ import (
 
 // Defaults of [Config].
 const (
-	DefaultConnections   = 40
-	DefaultReadEvery     = time.Minute
-	DefaultShutdownGrace = 25 * time.Second
+	defaultConnections   = 40
+	defaultReadEvery     = time.Minute
+	defaultShutdownGrace = 25 * time.Second
 )
 
 // Config specifies the databases and the program to run for each.
@@ -49,13 +49,13 @@ type Config struct {
 
 func (c Config) withDefaults() Config {
 	if c.Connections == 0 {
-		c.Connections = DefaultConnections
+		c.Connections = defaultConnections
 	}
 	if c.ReadEvery == 0 {
-		c.ReadEvery = DefaultReadEvery
+		c.ReadEvery = defaultReadEvery
 	}
 	if c.ShutdownGrace == 0 {
-		c.ShutdownGrace = DefaultShutdownGrace
+		c.ShutdownGrace = defaultShutdownGrace
 	}
 	c.Logger = logs.Or(c.Logger)
 	return c

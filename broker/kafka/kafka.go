@@ -22,6 +22,7 @@ import (
 	"github.com/oncebox/oncebox/broker/internal/topics"
 	"github.com/oncebox/oncebox/consumer/kafka"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/reach"
@@ -149,7 +150,7 @@ func (c *connection) anyKnows(ctx context.Context, topic string) bool {
 func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-chan *message.Message, error) {
 	config := c.config.Subscriber
 	config.Group, config.Batch, config.HandlerTimeout = to.Group, cmp.Or(to.Batch, config.Batch), to.HandlerTimeout
-	config.RebalanceTimeout = cmp.Or(config.RebalanceTimeout, max(kafka.DefaultRebalanceTimeout, 4*to.HandlerTimeout))
+	config.RebalanceTimeout = cmp.Or(config.RebalanceTimeout, max(defaults.KafkaRebalanceTimeout, 4*to.HandlerTimeout))
 	config.Concurrency = cmp.Or(to.Concurrency, config.Concurrency)
 	if config.OrderingKey != nil {
 		topics.LogOwnKey(ctx, c.logger, to)

@@ -21,6 +21,7 @@ import (
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/broker/internal/topics"
 	"github.com/oncebox/oncebox/consumer/nats"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/reach"
 	"github.com/oncebox/oncebox/outbox"
@@ -129,7 +130,7 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 	config := c.config.Subscriber
 	config.Stream, config.Durable, config.FilterSubject = stream.CachedInfo().Config.Name, to.Group, to.Topic
 	config.Batch, config.Concurrency = cmp.Or(to.Batch, config.Batch), cmp.Or(to.Concurrency, config.Concurrency)
-	config.HandlerTimeout = cmp.Or(config.HandlerTimeout, max(2*cmp.Or(config.AckWait, nats.DefaultAckWait), 2*to.HandlerTimeout))
+	config.HandlerTimeout = cmp.Or(config.HandlerTimeout, max(2*cmp.Or(config.AckWait, defaults.NATSAckWait), 2*to.HandlerTimeout))
 	config.StartAt = feedback.SubscriptionOf(ctx).Position.Time
 	pinned := false
 	if durable, err := stream.Consumer(ctx, to.Group); err == nil {

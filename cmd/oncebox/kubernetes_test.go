@@ -12,7 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
-	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 )
 
 // manifest is what matters of a Deployment, a Job or a CronJob.
@@ -76,7 +76,7 @@ func TestKubernetes_ManifestsFitTheProgram(t *testing.T) {
 			continue
 		}
 		require.Greater(t, time.Duration(pod.Grace)*time.Second, longestClose)
-		require.Greater(t, longestClose, consumer.DefaultShutdownGrace)
+		require.Greater(t, longestClose, defaults.ShutdownGrace)
 		about, err := os.ReadFile("../../health/doc.go")
 		require.NoError(t, err)
 		for handler, path := range map[string]string{"Live": container.LivenessProbe.HTTPGet.Path, "Ready": container.ReadinessProbe.HTTPGet.Path} {

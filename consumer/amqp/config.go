@@ -11,21 +11,21 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 )
 
 // Defaults of [Config].
 const (
-	// DefaultNackDelay keeps one failing message from turning into thousands of redeliveries a
+	// defaultNackDelay keeps one failing message from turning into thousands of redeliveries a
 	// second.
-	DefaultNackDelay = time.Second
-	// DefaultWaiting is the room that the default Prefetch leaves for nacked messages that wait to be requeued.
-	DefaultWaiting = 20
-	// DefaultAckTimeout is the server's default consumer_timeout.
-	DefaultAckTimeout = 30 * time.Minute
-	// DefaultCloseTimeout is below the 30 s that Watermill's router and most orchestrators give a process to stop.
-	DefaultCloseTimeout = 25 * time.Second
+	defaultNackDelay = time.Second
+	// defaultWaiting is the room that the default Prefetch leaves for nacked messages that wait to be requeued.
+	defaultWaiting = 20
+	// defaultAckTimeout is the server's default consumer_timeout.
+	defaultAckTimeout = 30 * time.Minute
+	// defaultCloseTimeout is below the 30 s that Watermill's router and most orchestrators give a process to stop.
+	defaultCloseTimeout = 25 * time.Second
 )
 
 // leastWindow is the smallest default Prefetch with lanes. It leaves room for other keys while some wait.
@@ -110,25 +110,25 @@ func (c Config) withDefaults() Config {
 		c.Prefetch = min(subscription.DefaultWindow(leastWindow, c.Concurrency, c.Batch), math.MaxUint16)
 	}
 	if c.Prefetch == 0 {
-		c.Prefetch = c.Concurrency + DefaultWaiting
+		c.Prefetch = c.Concurrency + defaultWaiting
 		if c.Batch > 1 { // the next batch is prefetched while one is in flight
-			c.Prefetch = min(2*c.Concurrency*c.Batch+DefaultWaiting, math.MaxUint16)
+			c.Prefetch = min(2*c.Concurrency*c.Batch+defaultWaiting, math.MaxUint16)
 		}
 	}
 	if c.AckTimeout == 0 {
-		c.AckTimeout = DefaultAckTimeout
+		c.AckTimeout = defaultAckTimeout
 	}
 	if c.HandlerTimeout == 0 {
 		c.HandlerTimeout = c.AckTimeout / 2
 	}
 	if c.NackDelay == 0 {
-		c.NackDelay = DefaultNackDelay
+		c.NackDelay = defaultNackDelay
 	}
 	if c.MaxAttempts == 0 {
-		c.MaxAttempts = consumer.DefaultMaxAttempts
+		c.MaxAttempts = defaults.MaxAttempts
 	}
 	if c.CloseTimeout == 0 {
-		c.CloseTimeout = DefaultCloseTimeout
+		c.CloseTimeout = defaultCloseTimeout
 	}
 	c.Logger = subscription.Logger(c.Logger)
 	return c

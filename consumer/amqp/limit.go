@@ -27,9 +27,9 @@ const (
 var (
 	// ErrDeliveryLimit means that the broker would remove a message before the consumer has exhausted its retries.
 	ErrDeliveryLimit = errors.New("delivery limit of the queue is reached too early")
-	// ErrStream means that the queue is a stream, which cannot requeue. The consumer would miss nacked messages,
+	// errStream means that the queue is a stream, which cannot requeue. The consumer would miss nacked messages,
 	// and those published while it is down.
-	ErrStream = errors.New("queue is a stream: make a quorum queue, or read the stream with a client for streams")
+	errStream = errors.New("queue is a stream: make a quorum queue, or read the stream with a client for streams")
 )
 
 // checkQueue validates the queue's settings through the management API, and returns c adjusted to them.
@@ -104,7 +104,7 @@ func (r *reader) warnOfLimit(one *arrival) {
 // check refuses a queue that would lose messages.
 func (q queueDescription) check(server string, maxAttempts int) error {
 	if q.Type == "stream" {
-		return ErrStream
+		return errStream
 	}
 	limit := q.limit(server)
 	if limit == unlimited || limit > maxAttempts {

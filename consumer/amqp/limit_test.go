@@ -43,7 +43,7 @@ func TestDeliveryLimit_IsWhatTheServerMakesOfIt(t *testing.T) {
 		})
 	}
 	require.ErrorIs(t, amqp.CheckQueue("{"+quorum+"}", "4.0.5", 20), amqp.ErrDeliveryLimit)
-	require.ErrorIs(t, amqp.CheckQueue(`{"type":"stream"}`, "4.0.5", 10), amqp.ErrStream)
+	require.ErrorContains(t, amqp.CheckQueue(`{"type":"stream"}`, "4.0.5", 10), "queue is a stream")
 }
 
 func TestMake_LiftsTheDeliveryLimitWhereThereIsOne(t *testing.T) {

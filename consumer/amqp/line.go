@@ -6,9 +6,9 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 )
 
 // arrival is a prefetched message. Its AckTimeout starts when the server sends it, not when its handler starts.
@@ -37,7 +37,7 @@ func (c *Config) arrived(delivery amqp.Delivery) *arrival {
 	now := time.Now()
 	turn := c.AckTimeout/2 - c.lookEvery()
 	if c.Batch > 1 {
-		turn -= min(consumer.LongestBatch, c.AckTimeout/10)
+		turn -= min(feedback.LongestBatch, c.AckTimeout/10)
 	}
 	limit := lowLimit // Make says nothing about a queue that exists, or about policies
 	if c.ManagementURL != "" {

@@ -14,9 +14,6 @@ import (
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 )
 
-// ErrClosed is returned by Subscribe after Close.
-var ErrClosed = subscription.ErrClosed
-
 // Subscriber reads one queue. It is a Watermill Subscriber, safe for concurrent use.
 type Subscriber struct {
 	config        Config

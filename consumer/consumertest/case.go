@@ -12,8 +12,8 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
-	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/sagas/address"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
@@ -216,7 +216,7 @@ func (h *Harness) outside() string {
 
 // attempts returns the number of deliveries within which a message must be acked.
 func (h *Harness) attempts() int {
-	return cmp.Or(h.config.MaxAttempts, consumer.DefaultMaxAttempts) + 1
+	return cmp.Or(h.config.MaxAttempts, defaults.MaxAttempts) + 1
 }
 
 // calls are those to the provider, if there is one.

@@ -6,14 +6,13 @@ import (
 	"os"
 	"testing"
 
-	"github.com/oncebox/oncebox/consumer/consumertest"
 	"github.com/oncebox/oncebox/internal/testing/embedpg"
 )
 
 // TestMain sees to it that there is a server: without one the tests on Postgres would be skipped. Programs that
 // tests start have what these give them.
 func TestMain(m *testing.M) {
-	if _, named := os.LookupEnv(consumertest.DSNVariable); named {
+	if _, named := os.LookupEnv("ONCEBOX_POSTGRES_DSN"); named {
 		os.Exit(m.Run())
 	}
 	server, err := embedpg.Start(context.Background(), embedpg.Config{})
@@ -21,7 +20,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	os.Setenv(consumertest.DSNVariable, server.DSN)
+	os.Setenv("ONCEBOX_POSTGRES_DSN", server.DSN)
 	code := m.Run()
 	server.Stop()
 	os.Exit(code)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/roles"
 )
@@ -24,8 +25,8 @@ import (
 const (
 	// DefaultHeader is the header of the IETF's draft, and of most payment providers.
 	DefaultHeader = "Idempotency-Key"
-	// DefaultMaxBodyBytes is the size of the largest body that is compared as JSON without Fields.
-	DefaultMaxBodyBytes = dedup.MaxJSONBytes
+	// defaultMaxBodyBytes is the size of the largest body that is compared as JSON without Fields.
+	defaultMaxBodyBytes = dedup.MaxJSONBytes
 )
 
 // Config is the configuration of a [Guard].
@@ -146,9 +147,9 @@ func (c Config) withDefaults(st consumer.LeasedStore) Config {
 		c.Applies = func(r *http.Request) bool { return r.Method == http.MethodPost || r.Method == http.MethodPatch }
 	}
 	c.Header = cmp.Or(c.Header, DefaultHeader)
-	c.MaxBodyBytes = cmp.Or(c.MaxBodyBytes, DefaultMaxBodyBytes)
+	c.MaxBodyBytes = cmp.Or(c.MaxBodyBytes, defaultMaxBodyBytes)
 	c.KeyReusedStatus = cmp.Or(c.KeyReusedStatus, http.StatusUnprocessableEntity)
-	c.HandlerTimeout = cmp.Or(c.HandlerTimeout, consumer.DefaultHandlerTimeout)
+	c.HandlerTimeout = cmp.Or(c.HandlerTimeout, defaults.HandlerTimeout)
 	lease := cmp.Or(c.Lease, consumer.DefaultLease)
 	lease += roles.Of(st).Bounds().Skew
 	c.BusyHold = cmp.Or(c.BusyHold, max(c.HandlerTimeout, lease)+time.Second)

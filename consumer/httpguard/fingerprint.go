@@ -74,7 +74,7 @@ func (g *Guard) fieldsOf(document dedup.Value) (digest dedup.Value, ok bool) {
 	values := make(map[string]dedup.Value)
 	for _, field := range g.config.Fields {
 		values[field.Name] = document.Lookup(field.Name)
-		ok = ok || values[field.Name].Kind() != dedup.Absent
+		ok = ok || !values[field.Name].IsZero()
 	}
 	if !ok {
 		return dedup.Value{}, false

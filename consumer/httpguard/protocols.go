@@ -159,13 +159,13 @@ func fromText(text []byte) (body []byte) {
 	return body
 }
 
-// unzipped returns nil unless content is gzip, of at most DefaultMaxBodyBytes.
+// unzipped returns nil unless content is gzip, of at most defaultMaxBodyBytes.
 func unzipped(content []byte) []byte {
 	from, err := gzip.NewReader(bytes.NewReader(content))
 	if err == nil {
-		content, err = io.ReadAll(io.LimitReader(from, DefaultMaxBodyBytes+1))
+		content, err = io.ReadAll(io.LimitReader(from, defaultMaxBodyBytes+1))
 	}
-	if err != nil || len(content) > DefaultMaxBodyBytes {
+	if err != nil || len(content) > defaultMaxBodyBytes {
 		return nil
 	}
 	return content

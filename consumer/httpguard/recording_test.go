@@ -134,7 +134,7 @@ func TestMiddleware_ALargeAnswerIsDeliveredAndItsCodeIsKept(t *testing.T) {
 
 func TestMiddleware_ALargeAnswerKeepsTheHeadersThatAreNotAboutItsBody(t *testing.T) {
 	t.Parallel()
-	for _, size := range []int{consumer.DefaultAnswerBytes, 2 << 20} { // the first is too large only with its header
+	for _, size := range []int{1 << 20, 2 << 20} { // the first is too large only with its header
 		b := setup(t, nil)
 		create := func(w http.ResponseWriter, _ *http.Request) {
 			maps.Copy(w.Header(), http.Header{

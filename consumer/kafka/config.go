@@ -12,23 +12,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 )
 
 // Defaults of [Config].
 const (
-	// DefaultRebalanceTimeout allows a handler the 30 s that package consumer gives it, and lets a rebalance wait
-	// twice as long for it.
-	DefaultRebalanceTimeout = 2 * time.Minute
-	// DefaultSessionTimeout is the default of the Kafka client.
-	DefaultSessionTimeout = 45 * time.Second
-	// DefaultNackDelay keeps one failing record from turning into thousands of runs a second.
-	DefaultNackDelay = time.Second
-	// DefaultCommitEvery bounds how much is redelivered after a crash.
-	DefaultCommitEvery = time.Second
-	// DefaultCloseTimeout is below the 30 s that Watermill's router and most orchestrators give a process to stop.
-	DefaultCloseTimeout = 25 * time.Second
-	// DefaultBuffer keeps a handler of 2 ms busy until the next fetch arrives.
-	DefaultBuffer = 256
+	// defaultSessionTimeout is the default of the Kafka client.
+	defaultSessionTimeout = 45 * time.Second
+	// defaultNackDelay keeps one failing record from turning into thousands of runs a second.
+	defaultNackDelay = time.Second
+	// defaultCommitEvery bounds how much is redelivered after a crash.
+	defaultCommitEvery = time.Second
+	// defaultCloseTimeout is below the 30 s that Watermill's router and most orchestrators give a process to stop.
+	defaultCloseTimeout = 25 * time.Second
+	// defaultBuffer keeps a handler of 2 ms busy until the next fetch arrives.
+	defaultBuffer = 256
 )
 
 const (
@@ -109,15 +107,15 @@ func (c Config) withDefaults() Config {
 			*field = value
 		}
 	}
-	orDuration(&c.RebalanceTimeout, DefaultRebalanceTimeout)
+	orDuration(&c.RebalanceTimeout, defaults.KafkaRebalanceTimeout)
 	orDuration(&c.RevokeTimeout, c.RebalanceTimeout/2)
 	orDuration(&c.HandlerTimeout, c.RevokeTimeout/2)
-	orDuration(&c.SessionTimeout, DefaultSessionTimeout)
-	orDuration(&c.NackDelay, DefaultNackDelay)
-	orDuration(&c.CommitEvery, DefaultCommitEvery)
-	orDuration(&c.CloseTimeout, DefaultCloseTimeout)
+	orDuration(&c.SessionTimeout, defaultSessionTimeout)
+	orDuration(&c.NackDelay, defaultNackDelay)
+	orDuration(&c.CommitEvery, defaultCommitEvery)
+	orDuration(&c.CloseTimeout, defaultCloseTimeout)
 	c.Batch = cmp.Or(c.Batch, 1)
-	c.Buffer = cmp.Or(c.Buffer, subscription.DefaultWindow(DefaultBuffer, c.Concurrency, c.Batch))
+	c.Buffer = cmp.Or(c.Buffer, subscription.DefaultWindow(defaultBuffer, c.Concurrency, c.Batch))
 	c.Logger = subscription.Logger(c.Logger)
 	return c
 }

@@ -27,9 +27,6 @@ const (
 	freshTimeout = 2 * time.Second
 )
 
-// ErrClosed is returned by Subscribe after Close.
-var ErrClosed = subscription.ErrClosed
-
 // Subscriber is a member of a consumer group. It is a Watermill Subscriber, safe for concurrent
 // use.
 type Subscriber struct {

@@ -17,6 +17,7 @@ import (
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/webhook"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/servicestate"
@@ -129,7 +130,7 @@ func TestDeliver_AHandlerThatHangsIsLoggedAndItsMessageIsDeferred(t *testing.T) 
 			return b.bill(id)
 		}))
 		result := b.call(t.Context(), "billing", order("o1", ""))
-		time.Sleep(3 * consumer.DefaultHandlerTimeout)
+		time.Sleep(3 * defaults.HandlerTimeout)
 		require.Contains(t, b.logged(), "Handler hangs")
 		require.NoError(t, <-result, "the loop goes on with other keys")
 		close(release)

@@ -14,6 +14,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 )
 
@@ -88,7 +89,7 @@ func (r *reader) open(to broker.Subscription, told feedback.Subscription, output
 	}
 	concurrency := cmp.Or(to.Concurrency, min(max(cmp.Or(told.Connections, math.MaxInt)/2, 1), mostConcurrent))
 	lanes := &subscription.Lanes[*call]{
-		Output: output, Log: log, Message: r.message, NackDelay: consumer.DefaultNackDelay,
+		Output: output, Log: log, Message: r.message, NackDelay: defaults.NackDelay,
 		Concurrency: concurrency, Batch: cmp.Or(to.Batch, 1), Window: subscription.DefaultWindow(leastWindow, concurrency, to.Batch),
 	}
 	doubt, oldest := int32(min(subscription.DefaultWindow(leastDoubt, concurrency, to.Batch), math.MaxInt32)), r.began

@@ -13,19 +13,18 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 )
 
 // Defaults of [Config].
 const (
-	// DefaultAckWait is twice the server's default, which leaves room for a handler that takes half of it.
-	DefaultAckWait = 60 * time.Second
-	// DefaultNackDelay keeps one failing message from turning into thousands of
+	// defaultNackDelay keeps one failing message from turning into thousands of
 	// redeliveries a second.
-	DefaultNackDelay = time.Second
-	// DefaultMaxAckPending is the server's default.
-	DefaultMaxAckPending = 1000
-	// DefaultCloseTimeout is below the 30 s that Watermill's router and most orchestrators give a process to stop.
-	DefaultCloseTimeout = 25 * time.Second
+	defaultNackDelay = time.Second
+	// defaultMaxAckPending is the server's default.
+	defaultMaxAckPending = 1000
+	// defaultCloseTimeout is below the 30 s that Watermill's router and most orchestrators give a process to stop.
+	defaultCloseTimeout = 25 * time.Second
 	// Unlimited is the MaxDeliver value that sets no limit on redeliveries.
 	Unlimited = -1
 )
@@ -108,13 +107,13 @@ func OrderBy(key func(*message.Message) string) *Order {
 
 func (c Config) withDefaults() Config {
 	if c.AckWait == 0 {
-		c.AckWait = DefaultAckWait
+		c.AckWait = defaults.NATSAckWait
 	}
 	if c.HandlerTimeout == 0 {
 		c.HandlerTimeout = 2 * c.AckWait
 	}
 	if c.NackDelay == 0 {
-		c.NackDelay = DefaultNackDelay
+		c.NackDelay = defaultNackDelay
 	}
 	if c.Concurrency == 0 {
 		c.Concurrency = 1
@@ -123,13 +122,13 @@ func (c Config) withDefaults() Config {
 		c.Batch = 1
 	}
 	if c.MaxAckPending == 0 {
-		c.MaxAckPending = DefaultMaxAckPending
+		c.MaxAckPending = defaultMaxAckPending
 	}
 	if c.MaxDeliver == 0 {
 		c.MaxDeliver = Unlimited
 	}
 	if c.CloseTimeout == 0 {
-		c.CloseTimeout = DefaultCloseTimeout
+		c.CloseTimeout = defaultCloseTimeout
 	}
 	c.Logger = subscription.Logger(c.Logger)
 	return c

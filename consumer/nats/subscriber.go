@@ -28,9 +28,6 @@ const (
 	askAgain = 100 * time.Millisecond
 )
 
-// ErrClosed is returned by Subscribe after Close.
-var ErrClosed = subscription.ErrClosed
-
 // Subscriber reads one durable of one stream. It is a Watermill Subscriber, safe for
 // concurrent use.
 type Subscriber struct {

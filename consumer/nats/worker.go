@@ -13,10 +13,10 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/nats-io/nats.go"
 
-	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/flow"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 )
 
 // ackTimeout bounds the wait for the server to confirm acks. A lost ack only causes a duplicate delivery.
@@ -251,7 +251,7 @@ func (w *worker) beat() {
 	}
 	early, most := w.pull.meanwhile(), w.config.HandlerTimeout
 	if w.handed > 1 {
-		most += consumer.LongestBatch
+		most += feedback.LongestBatch
 	}
 	if time.Since(w.since) > most {
 		for _, msg := range slices.Concat(w.open[w.handed:], early) {

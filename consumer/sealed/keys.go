@@ -15,8 +15,8 @@ import (
 	"github.com/tink-crypto/tink-go/v2/tink"
 )
 
-// MaxTextBytes limits the size of an encoded keyset. It allows more than two hundred keys.
-const MaxTextBytes = 64 << 10
+// maxTextBytes limits the size of an encoded keyset. It allows more than two hundred keys.
+const maxTextBytes = 64 << 10
 
 var errUnfit = errors.New("not a keyset in clear with a primary key that is enabled, and with keys for AEAD only; `oncebox keyset new` makes one that is")
 
@@ -95,8 +95,8 @@ func finish(manager *keyset.Manager) (*Keys, error) {
 // Parse reads what [Keys.Reveal] wrote, or the plain JSON of Tink's own tools. Its errors
 // show nothing of the text.
 func Parse(text string) (*Keys, error) {
-	if len(text) > MaxTextBytes {
-		return nil, fmt.Errorf("keyset has %d bytes, more than %d", len(text), MaxTextBytes)
+	if len(text) > maxTextBytes {
+		return nil, fmt.Errorf("keyset has %d bytes, more than %d", len(text), maxTextBytes)
 	}
 	plain := []byte(strings.TrimSpace(text))
 	if decoded, err := base64.StdEncoding.DecodeString(string(plain)); err == nil {
@@ -152,8 +152,8 @@ func (k *Keys) Reveal() (string, error) {
 	}
 	// JSON would have to be quoted, differently in a shell, a dotenv file and YAML.
 	text := base64.StdEncoding.EncodeToString(plain.Bytes())
-	if len(text) > MaxTextBytes {
-		return "", fmt.Errorf("keyset has %d bytes, more than %d; drop keys that are no longer needed (`oncebox keyset rotate --keep`)", len(text), MaxTextBytes)
+	if len(text) > maxTextBytes {
+		return "", fmt.Errorf("keyset has %d bytes, more than %d; drop keys that are no longer needed (`oncebox keyset rotate --keep`)", len(text), maxTextBytes)
 	}
 	return text, nil
 }

@@ -16,17 +16,17 @@ import (
 
 // Defaults of [Config].
 const (
-	// DefaultLease is how long the messages of a killed process wait. It outlasts a process pause or a short
+	// defaultLease is how long the messages of a killed process wait. It outlasts a process pause or a short
 	// database stall.
-	DefaultLease = 10 * time.Second
-	// DefaultPollInterval costs an idle process four short queries a second.
-	DefaultPollInterval = 250 * time.Millisecond
-	// DefaultNackDelay keeps one failing message from turning into thousands of runs a second.
-	DefaultNackDelay = time.Second
-	// DefaultCloseTimeout is below the 30 s that Watermill's router and most orchestrators give a process to stop.
-	DefaultCloseTimeout = 25 * time.Second
-	// DefaultBuffer keeps quick handlers busy until the next poll has returned.
-	DefaultBuffer = 256
+	defaultLease = 10 * time.Second
+	// defaultPollInterval costs an idle process four short queries a second.
+	defaultPollInterval = 250 * time.Millisecond
+	// defaultNackDelay keeps one failing message from turning into thousands of runs a second.
+	defaultNackDelay = time.Second
+	// defaultCloseTimeout is below the 30 s that Watermill's router and most orchestrators give a process to stop.
+	defaultCloseTimeout = 25 * time.Second
+	// defaultBuffer keeps quick handlers busy until the next poll has returned.
+	defaultBuffer = 256
 )
 
 // minLease leaves enough time to renew a lease.
@@ -88,7 +88,7 @@ func (c Config) withDefaults() Config {
 		field *time.Duration
 		value time.Duration
 	}{
-		{&c.Lease, DefaultLease}, {&c.PollInterval, DefaultPollInterval}, {&c.NackDelay, DefaultNackDelay}, {&c.CloseTimeout, DefaultCloseTimeout},
+		{&c.Lease, defaultLease}, {&c.PollInterval, defaultPollInterval}, {&c.NackDelay, defaultNackDelay}, {&c.CloseTimeout, defaultCloseTimeout},
 	} {
 		if *one.field == 0 {
 			*one.field = one.value
@@ -101,7 +101,7 @@ func (c Config) withDefaults() Config {
 		c.Concurrency = 1
 	}
 	if c.OrderingKey != nil {
-		c.Buffer = cmp.Or(c.Buffer, subscription.DefaultWindow(DefaultBuffer, c.Concurrency, c.Batch))
+		c.Buffer = cmp.Or(c.Buffer, subscription.DefaultWindow(defaultBuffer, c.Concurrency, c.Batch))
 	}
 	if c.Tables == nil {
 		c.Tables = watermillTables

@@ -12,9 +12,6 @@ import (
 	"github.com/oncebox/oncebox/internal/pgshared/streams"
 )
 
-// ErrClosed is returned by Subscribe after Close.
-var ErrClosed = subscription.ErrClosed
-
 // Subscriber reads topics from Postgres tables. It is a Watermill Subscriber, safe for concurrent use.
 type Subscriber struct {
 	config        Config

@@ -14,9 +14,9 @@ import (
 	sdk "github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 
-	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/payload"
@@ -48,8 +48,8 @@ type Config struct {
 
 // complete fills in the defaults. The error names every invalid field.
 func (c Config) complete() (Config, error) {
-	c.Concurrency, c.Batch, c.MaxAttempts = cmp.Or(c.Concurrency, 1), cmp.Or(c.Batch, 1), cmp.Or(c.MaxAttempts, consumer.DefaultMaxAttempts)
-	c.Visibility, c.NackDelay = cmp.Or(c.Visibility, 30*time.Second), cmp.Or(c.NackDelay, consumer.DefaultNackDelay)
+	c.Concurrency, c.Batch, c.MaxAttempts = cmp.Or(c.Concurrency, 1), cmp.Or(c.Batch, 1), cmp.Or(c.MaxAttempts, defaults.MaxAttempts)
+	c.Visibility, c.NackDelay = cmp.Or(c.Visibility, 30*time.Second), cmp.Or(c.NackDelay, defaults.NackDelay)
 	c.CloseTimeout, c.Logger = cmp.Or(c.CloseTimeout, 25*time.Second), subscription.Logger(c.Logger)
 	var wrong []error
 	refuse := func(is bool, format string, value any) {

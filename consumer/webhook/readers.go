@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net/url"
 
-	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/stored/keypart"
 	"github.com/oncebox/oncebox/internal/text/jsontree"
 )
 
@@ -24,7 +24,7 @@ type Place struct {
 // OneEvent is a [Reader] for requests whose whole body is one event.
 type OneEvent struct {
 	// ID locates the parts of the event's ID, which must all be present. Names that suggest a value that changes
-	// between retries are rejected; see dedup.VetName. Required unless ByContent is set.
+	// between retries, such as a time or a nonce, are rejected. Required unless ByContent is set.
 	ID []Place
 	// Scope locates the event's scope; see [Event]. Optional, and a request may omit the value.
 	Scope Place
@@ -58,7 +58,7 @@ func (o OneEvent) check() error {
 		if place == (Place{}) {
 			wrong = append(wrong, errors.New("ID: a place is empty"))
 		}
-		if err := dedup.VetName(cmp.Or(place.Header, place.Field, place.Query)); err != nil && !o.Sure {
+		if err := keypart.VetName(cmp.Or(place.Header, place.Field, place.Query)); err != nil && !o.Sure {
 			wrong = append(wrong, fmt.Errorf("ID: %w; if it is, set Sure", err))
 		}
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// DefaultMaxRequestBytes is ample for a payment request. Uploads may need more.
-const DefaultMaxRequestBytes = 1 << 20
+// defaultMaxRequestBytes is ample for a payment request. Uploads may need more.
+const defaultMaxRequestBytes = 1 << 20
 
 // TransportConfig is the configuration of a transport. The zero value works.
 type TransportConfig struct {
@@ -62,7 +62,7 @@ func (c TransportConfig) withDefaults() TransportConfig {
 		c.Harmless = func(*http.Request) bool { return false }
 	}
 	if c.MaxRequestBytes == 0 {
-		c.MaxRequestBytes = DefaultMaxRequestBytes
+		c.MaxRequestBytes = defaultMaxRequestBytes
 	}
 	return c
 }

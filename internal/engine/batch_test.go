@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 )
 
@@ -52,8 +51,8 @@ func TestBatch_CommitsOnlyWhatHasRun(t *testing.T) {
 		second message
 		acked  int
 	}{
-		"its time is up":          {message{takes: engine.LongestBatch + instant}, 2},
-		"its time is not yet up":  {message{takes: engine.LongestBatch}, 4},
+		"its time is up":          {message{takes: feedback.LongestBatch + instant}, 2},
+		"its time is not yet up":  {message{takes: feedback.LongestBatch}, 4},
 		"its process stops":       {doing(func(p *process) { p.cancel() }), 2},
 		"its consumer is paused":  {doing(func(p *process) { p.service.Gate.Set(true) }), 2},
 		"its subscription ends":   {doing(func(p *process) { close(p.ending) }), 2},

@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/engine/retrier"
 	"github.com/oncebox/oncebox/internal/headers"
@@ -84,7 +85,7 @@ func (d *Deferral) Attach(to *Arrival, due *store.Due) {
 
 // NackDelay is the delay after a first failure if the consumer has none of its own.
 func (d *Deferral) NackDelay() time.Duration {
-	return cmp.Or(time.Duration(d.delay.Load()), DefaultNackDelay)
+	return cmp.Or(time.Duration(d.delay.Load()), defaults.NackDelay)
 }
 
 // Patience is how long a running message may take to end after its subscription has stopped.

@@ -10,7 +10,7 @@ import (
 // ErrUnwanted is how an entrance says that a message is not for this consumer. The message is acked without a claim.
 var ErrUnwanted = errors.New("message is not for this consumer")
 
-// These are exported by package consumer under the same names, with their meanings.
+// Package consumer exports those that callers must match under the same names, with their meanings.
 var (
 	ErrBusy         = errors.New("another delivery is working on this intent")
 	ErrKeyReused    = dedup.ErrKeyReused

@@ -15,6 +15,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/conflict"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/unavailable"
 	"github.com/oncebox/oncebox/store"
 )
@@ -257,7 +258,7 @@ func (c *Core) paceOf(event Event, err error) pace {
 	failures := event.Attempts
 	paused := errors.Is(err, store.ErrUnavailable) && !errors.Is(err, unavailable.ErrFull)
 	if event.Class == dedup.ClassInfrastructure && !paused {
-		failures = c.outage.failures(cmp.Or(c.config.NackDelay, DefaultNackDelay))
+		failures = c.outage.failures(cmp.Or(c.config.NackDelay, defaults.NackDelay))
 	}
 	return growing(c.config.NackDelay, failures)
 }
@@ -305,13 +306,13 @@ func (d *Delay) Or(fallback time.Duration) time.Duration {
 }
 
 // delayRedelivery delays redelivery: in the broker if possible, otherwise by blocking for at most [MaxNackHold] or
-// until ctx is done. When it blocks, the delay defaults to [DefaultNackDelay].
+// until ctx is done. When it blocks, the delay defaults to [defaults.NackDelay].
 func delayRedelivery(ctx context.Context, from *Arrival, asked pace) {
 	if from != nil && from.Delay != nil {
 		from.Delay.asked.Store(&asked)
 		return
 	}
-	deadline.Sleep(ctx, min(asked.delay(DefaultNackDelay), MaxNackHold)) // a shutdown nacks at once
+	deadline.Sleep(ctx, min(asked.delay(defaults.NackDelay), MaxNackHold)) // a shutdown nacks at once
 }
 
 // notLetIn reports whether a handler timed out while connecting to a server.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/store"
@@ -119,5 +120,5 @@ func (c *Core) brakeInterval(d *delivery) time.Duration {
 	if d.deferral != nil {
 		return d.deferral.interval()
 	}
-	return cmp.Or(max(c.config.NackDelay, 0), max(d.origin.NackDelay, 0), DefaultNackDelay)
+	return cmp.Or(max(c.config.NackDelay, 0), max(d.origin.NackDelay, 0), defaults.NackDelay)
 }

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
-	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -71,7 +71,7 @@ func (a Sweep) run(ctx context.Context, st *roles.Store, dry bool) (swept Swept,
 	if a.Published == 0 && st.Expiring != nil {
 		swept.NoRights = rightsToExpire(ctx, st)
 		if swept.NoRights == nil {
-			config.Published = outbox.DefaultKeepPublished
+			config.Published = defaults.KeepPublished
 		}
 	}
 	ends := make(map[store.SweepPart]SweepEnd)

@@ -141,7 +141,7 @@ func TestAMQP_StreamIsRefused(t *testing.T) {
 	t.Parallel()
 	queue := makeAMQPQueue(t, amqp091.Table{amqp091.QueueTypeArg: amqp091.QueueTypeStream})
 	_, err := amqp.NewSubscriber(queue.managed())
-	require.ErrorIs(t, err, amqp.ErrStream)
+	require.ErrorContains(t, err, "queue is a stream")
 }
 
 func TestAMQP_ManagementIsAskedInTheVirtualHostOfTheConnection(t *testing.T) {
@@ -155,11 +155,11 @@ func TestAMQP_ManagementIsAskedInTheVirtualHostOfTheConnection(t *testing.T) {
 	queue := nameAMQPQueue(t, address.String())
 	queue.make(amqp091.Table{amqp091.QueueTypeArg: amqp091.QueueTypeStream})
 	_, err = amqp.NewSubscriber(queue.managed())
-	require.ErrorIs(t, err, amqp.ErrStream)
+	require.ErrorContains(t, err, "queue is a stream")
 	config := queue.managed()
 	config.URL, config.Connection.Vhost = rabbitURL(), host
 	_, err = amqp.NewSubscriber(config)
-	require.ErrorIs(t, err, amqp.ErrStream)
+	require.ErrorContains(t, err, "queue is a stream")
 }
 
 func TestAMQP_ManagementErrorsTellNoPassword(t *testing.T) {

@@ -216,5 +216,5 @@ func TestAMQP_SubscriberNamesAWrongTopic(t *testing.T) {
 	require.NoError(t, subscriber.Close())
 	require.NoError(t, subscriber.Close(), "closing twice")
 	_, err = subscriber.Subscribe(t.Context(), queue.name)
-	require.ErrorIs(t, err, amqp.ErrClosed)
+	require.ErrorContains(t, err, "subscriber is closed")
 }

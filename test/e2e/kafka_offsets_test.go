@@ -176,5 +176,5 @@ func TestKafka_TopicThatCannotBeIsAnErrorThatNamesIt(t *testing.T) {
 	require.NoError(t, member.Close())
 	require.NoError(t, member.Close(), "closing twice")
 	_, err = member.Subscribe(context.Background(), g.topic)
-	require.ErrorIs(t, err, kafka.ErrClosed)
+	require.ErrorContains(t, err, "subscriber is closed")
 }

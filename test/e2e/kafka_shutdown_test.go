@@ -4,7 +4,6 @@ package e2e_test
 
 import (
 	"context"
-	"errors"
 	"testing"
 	"time"
 
@@ -24,7 +23,7 @@ func isClosing(member *kafka.Subscriber) bool {
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
 	_, err := member.Subscribe(ended, "any")
-	return errors.Is(err, kafka.ErrClosed)
+	return err != nil && err.Error() == "subscriber is closed"
 }
 
 func TestKafka_CloseLetsTheHandlerFinishAndCommitsWhatItAcks(t *testing.T) {

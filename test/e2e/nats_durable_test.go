@@ -196,7 +196,7 @@ func TestNATS_SubscriberNamesAWrongTopic(t *testing.T) {
 	require.NoError(t, subscriber.Close())
 	require.NoError(t, subscriber.Close(), "closing twice")
 	_, err = subscriber.Subscribe(context.Background(), "ORDERS")
-	require.ErrorIs(t, err, nats.ErrClosed)
+	require.ErrorContains(t, err, "subscriber is closed")
 }
 
 func TestNATS_ManyProcessesMakeTheDurableAtOnce(t *testing.T) {

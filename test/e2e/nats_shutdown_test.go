@@ -2,15 +2,12 @@ package e2e_test
 
 import (
 	"context"
-	"errors"
 	"testing"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/stretchr/testify/require"
-
-	"github.com/oncebox/oncebox/consumer/nats"
 )
 
 func TestNATS_CloseLetsTheHandlerFinishAndAck(t *testing.T) {
@@ -28,7 +25,7 @@ func TestNATS_CloseLetsTheHandlerFinishAndAck(t *testing.T) {
 	end()
 	require.Eventually(t, func() bool { // Close has begun; a subscription that is over asks for nothing
 		_, err := subscriber.Subscribe(over, "ORDERS")
-		return errors.Is(err, nats.ErrClosed)
+		return err != nil && err.Error() == "subscriber is closed"
 	}, patience, 5*time.Millisecond)
 	require.Empty(t, closed, "Close did not wait")
 	require.NoError(t, first.Context().Err(), "the handler was cancelled")

@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/testing/await"
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/kafka"
@@ -248,7 +249,7 @@ func TestKafkaExactlyOnce_AMissingTopicFailsWithoutATransaction(t *testing.T) {
 func TestKafkaExactlyOnce_ATopicOfNumbersThatIsDeletedIsMadeAgain(t *testing.T) {
 	t.Parallel()
 	k := makeKafkaTopic(t, 1, nil)
-	to := k.owner(1, func(c *sink.Config) { c.PublishTimeout = sink.DefaultPublishTimeout })
+	to := k.owner(1, func(c *sink.Config) { c.PublishTimeout = defaults.KafkaPublishTimeout })
 	require.Equal(t, noErrors(1), to.publish(0, k.numbered(1, 1)...))
 	_, err := k.admin.DeleteTopic(t.Context(), k.config().Numbers)
 	require.NoError(t, err)

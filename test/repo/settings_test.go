@@ -45,7 +45,7 @@ func settingsOf(t *testing.T, prefix string, of reflect.Type) map[string]setting
 	t.Helper()
 	require.Contains(t, settingSources, of.String())
 	var code []byte
-	for file := range strings.FieldsSeq(settingSources[of.String()]) {
+	for file := range strings.FieldsSeq(settingSources[of.String()] + " internal/engine/defaults/defaults.go") {
 		text, err := os.ReadFile(file)
 		require.NoError(t, err)
 		code = append(code, text...)

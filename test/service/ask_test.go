@@ -136,7 +136,7 @@ func TestTimeout_WaitsForAnAnswerInItsOwnOutbox(t *testing.T) {
 	m.exec(`ALTER TABLE public.watermill_answers ADD CONSTRAINT away CHECK (false) NOT VALID`)
 	m.deliver(reserve)
 	m.await("depot claimed", 1)
-	m.runOut(saga.DefaultAnswerTimeout)
+	m.runOut(15 * time.Minute)
 	m.awaitOverdue(`answering: 1 instance of saga "checkout" waits past the timeout: their events or answers may still be in the outbox`)
 	m.exec(`ALTER TABLE public.watermill_answers DROP CONSTRAINT away`)
 	m.reaches("o1", store.SagaCompleted)

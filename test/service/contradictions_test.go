@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/sagas/address"
@@ -170,7 +171,7 @@ func TestAnswer_ToAnInstanceThatIsSweptIsNotForecastToRun(t *testing.T) {
 	to, err := address.From(reserve.Metadata)
 	require.NoError(t, err)
 	to.Instance[0]++
-	to.Began = address.Began(to.BeganAt().Add(-saga.DefaultRetention))
+	to.Began = address.Began(to.BeganAt().Add(-defaults.SagaRetention))
 	reserve.Metadata = to.Onto(reserve.Metadata)
 	m.done(reserve)
 	require.Equal(t, "will stay: its instance is deleted", repair.WordsFor(m.forecast("answering")).Short)

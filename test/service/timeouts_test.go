@@ -89,7 +89,7 @@ func TestTimeout_WaitsForAPausedConsumerOfAnswers(t *testing.T) {
 	m.pause("answering")
 	m.deliver(m.buy("o1"))
 	m.awaitTopic("answers", 1)
-	m.runOut(saga.DefaultAnswerTimeout)
+	m.runOut(15 * time.Minute)
 	m.awaitOverdue(`answering: 1 instance of saga "checkout" waits past the timeout: this consumer is paused`)
 	m.resume("answering")
 	m.reaches("o1", store.SagaCompleted)
@@ -110,7 +110,7 @@ func TestTimeout_WaitsForTheAnswersOfAnotherProcess(t *testing.T) {
 	other.start()
 	send(other.shop, "answers", saga.Done(reserve, []byte(`{}`)))
 	m.awaitTopic("answers", 1)
-	m.runOut(saga.DefaultAnswerTimeout)
+	m.runOut(15 * time.Minute)
 	other.awaitOverdue(`answering: 1 instance of saga "checkout" waits past the timeout: no process runs this consumer`)
 	require.NoError(t, other.stop())
 
@@ -277,7 +277,7 @@ func TestDeadline_IsThatOfAStepWhichTurnsBack(t *testing.T) {
 	reserve := m.buy("o1")
 	deadline, err := time.Parse(time.RFC3339, reserve.Metadata[address.Deadline])
 	require.NoError(t, err)
-	require.WithinRange(t, deadline.Add(-saga.DefaultAnswerTimeout), before, time.Now())
+	require.WithinRange(t, deadline.Add(-15*time.Minute), before, time.Now())
 	require.NotContains(t, m.cancel("o1").Metadata, address.Deadline, "a compensation has none")
 
 	m.deliver(reserve)

@@ -20,6 +20,7 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/test/service/pb"
@@ -135,8 +136,8 @@ func TestHandle_MiddlewareThatRetriesOrHidesAnErrorCommitsNothing(t *testing.T) 
 		b.until(name+" has ended", func() bool { return s.count(name+" dead")+s.count(name+" claimed") > 0 })
 	}
 	require.Empty(t, b.book())
-	require.Contains(t, s.reasons("retrying"), consumer.ErrRanTwice.Error())
-	require.Contains(t, s.reasons("hiding"), consumer.ErrSwallowed.Error())
+	require.Contains(t, s.reasons("retrying"), engine.ErrRanTwice.Error())
+	require.Contains(t, s.reasons("hiding"), engine.ErrSwallowed.Error())
 }
 
 func TestHandle_ReadsProtobuf(t *testing.T) {

@@ -23,6 +23,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/destination"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/outbox/sink/amqp"
 	natssink "github.com/oncebox/oncebox/outbox/sink/jetstream"
@@ -60,8 +61,8 @@ func (f *brokerFlags) add(to *cobra.Command) {
 	flags.StringVar(&f.amqp, "amqp", "", "RabbitMQ, as amqp://host:port/virtual-host")
 	flags.BoolVar(&f.kafkaTLS, "kafka-tls", false, "connect to Kafka with TLS")
 	if !f.direct {
-		flags.StringVar(&f.numbers, "kafka-numbers", kafka.DefaultNumbers, "Config.Numbers of your own relays to Kafka")
-		flags.StringVar(&f.idPrefix, "kafka-id-prefix", kafka.DefaultIDPrefix, "Config.IDPrefix of your own relays to Kafka")
+		flags.StringVar(&f.numbers, "kafka-numbers", defaults.KafkaNumbers, "Config.Numbers of your own relays to Kafka")
+		flags.StringVar(&f.idPrefix, "kafka-id-prefix", defaults.KafkaIDPrefix, "Config.IDPrefix of your own relays to Kafka")
 	}
 	to.MarkFlagsMutuallyExclusive("kafka", "nats", "amqp")
 }
@@ -197,7 +198,7 @@ func kafkaLogins(encrypted bool) []kgo.Opt {
 // meetKafka returns the first login that the brokers support, and fails fast on other errors. It tries one per client,
 // because brokers disconnect a client that starts with an unsupported mechanism.
 func meetKafka(ctx context.Context, config kafka.Config, logins []kgo.Opt) (login kgo.Opt, err error) {
-	ctx, cancel := context.WithTimeout(ctx, kafka.DefaultPublishTimeout)
+	ctx, cancel := context.WithTimeout(ctx, defaults.KafkaPublishTimeout)
 	defer cancel()
 	for _, login = range logins {
 		client, err := kgo.NewClient(slices.Concat(config.Options, []kgo.Opt{kgo.SeedBrokers(config.Brokers...), kgo.RequestRetries(0), login})...)

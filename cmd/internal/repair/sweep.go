@@ -11,9 +11,9 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/triage"
-	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -47,13 +47,13 @@ func SweepCommand() *cobra.Command {
 	flags.BoolVar(&dry, "dry-run", false, "only count the rows that would be deleted")
 	flags.DurationVar(&action.Outage, "outage", consumer.DefaultOutage,
 		"keep the claims that a stopped or lagging consumer's backlog needs, for up to this long")
-	flags.DurationVar(&action.Tombstones, "tombstones", consumer.DefaultTombstones,
+	flags.DurationVar(&action.Tombstones, "tombstones", defaults.Tombstones,
 		"refuse expired keys of leased consumers for this long, before they count as new")
-	flags.DurationVar(&action.Published, "published", outbox.DefaultKeepPublished, "delete published messages after this long; 0 leaves them to the relays")
+	flags.DurationVar(&action.Published, "published", defaults.KeepPublished, "delete published messages after this long; 0 leaves them to the relays")
 	flags.DurationVar(&action.Letters, "letters", 0, "drop dead letters after this long; their messages are never handled (default: never)")
 	flags.DurationVar(&action.Audit, "audit", 0, "delete entries of the audit trail after this long (default: never)")
 	flags.DurationVar(&action.Streams, "streams", 0, "delete rows of Postgres streams that every group has read after this long (default: never)")
-	flags.DurationVar(&action.Budget, "budget", consumer.DefaultSweepEvery, "stop after this long; the next sweep resumes there")
+	flags.DurationVar(&action.Budget, "budget", defaults.SweepEvery, "stop after this long; the next sweep resumes there")
 	cli.SessionFlags(command)
 	command.RunE = func(command *cobra.Command, _ []string) error {
 		action := action // each database has its own

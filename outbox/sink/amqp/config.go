@@ -13,8 +13,8 @@ import (
 
 // Defaults of [Config].
 const (
-	DefaultPublishTimeout = 10 * time.Second
-	DefaultInFlight       = 1024
+	defaultPublishTimeout = 10 * time.Second
+	defaultInFlight       = 1024
 )
 
 // Config is the configuration of a sink.
@@ -48,10 +48,10 @@ func (c Config) withDefaults() Config {
 		c.Route = func(one store.Outgoing) (exchange, routingKey string) { return "", one.Topic }
 	}
 	if c.InFlight == 0 {
-		c.InFlight = DefaultInFlight
+		c.InFlight = defaultInFlight
 	}
 	if c.PublishTimeout == 0 {
-		c.PublishTimeout = DefaultPublishTimeout
+		c.PublishTimeout = defaultPublishTimeout
 	}
 	c.Connection.Recovery = nil // it would hide why a channel was closed
 	if c.Connection.Dial == nil {

@@ -16,7 +16,7 @@ func TestSession_AnswersOnceWithAnOutageIfItGetsNoChannel(t *testing.T) {
 	require.NoError(t, err, "ONCEBOX_AMQP_URL must name a RabbitMQ; run `make test/all`")
 	closed.close()
 	var answers []error
-	closed.publish(addressed{routingKey: "orders"}, newLimit(t.Context(), DefaultPublishTimeout), func(err error) { answers = append(answers, err) })
+	closed.publish(addressed{routingKey: "orders"}, newLimit(t.Context(), defaultPublishTimeout), func(err error) { answers = append(answers, err) })
 	require.Len(t, answers, 1)
 	require.ErrorIs(t, answers[0], outbox.ErrOutage)
 }

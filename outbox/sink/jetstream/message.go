@@ -45,11 +45,11 @@ func (s *Sink) message(page outbox.Page, one store.Outgoing, origin string) *nat
 	}
 	set(natsgo.MsgIdHdr, id)
 	set(uuidHeader, one.ID)
-	set(HeaderOutbox, origin)
+	set(headerOutbox, origin)
 	set(headers.NATSRow, row)
 	if one.Key != "" {
 		set(HeaderKey, one.Key)
-		set(HeaderNumber, strconv.FormatInt(one.Number, 10))
+		set(headerNumber, strconv.FormatInt(one.Number, 10))
 	}
 	if encoded != "" {
 		all.Set(headers.NATSEncoded, encoded)
@@ -60,7 +60,7 @@ func (s *Sink) message(page outbox.Page, one store.Outgoing, origin string) *nat
 // isSinks reports whether only the sink may set a header. A handler may have passed on those of another message.
 func isSinks(name string) bool {
 	switch name {
-	case uuidHeader, HeaderOutbox, HeaderNumber, headers.NATSRow, headers.NATSEncoded, headers.OnWire:
+	case uuidHeader, headerOutbox, headerNumber, headers.NATSRow, headers.NATSEncoded, headers.OnWire:
 		return true
 	}
 	return strings.HasPrefix(name, serverPrefix)

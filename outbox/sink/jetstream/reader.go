@@ -33,7 +33,7 @@ func sentIn(stream jetstream.Stream, sequence uint64, all natsgo.Header) sent {
 	}
 	if stream.CachedInfo().Config.MaxMsgsPerSubject > 0 {
 		one.key = all.Get(HeaderKey)
-		one.number, _ = strconv.ParseInt(all.Get(HeaderNumber), 10, 64)
+		one.number, _ = strconv.ParseInt(all.Get(headerNumber), 10, 64)
 	}
 	return one
 }
@@ -136,7 +136,7 @@ func (s streaming) read(ctx context.Context, from jetstream.OrderedConsumerConfi
 		if at.Sequence.Stream > to {
 			return nil
 		}
-		visit(msg.Headers().Get(HeaderOutbox), sentIn(s.stream, at.Sequence.Stream, msg.Headers()))
+		visit(msg.Headers().Get(headerOutbox), sentIn(s.stream, at.Sequence.Stream, msg.Headers()))
 		if left = at.NumPending; at.Sequence.Stream == to {
 			return nil
 		}
@@ -200,7 +200,7 @@ func (s singly) readStretch(ctx context.Context, from, end uint64, visit visit) 
 					return
 				}
 				visiting.Lock()
-				visit(one.Header.Get(HeaderOutbox), sentIn(s.stream, one.Sequence, one.Header))
+				visit(one.Header.Get(headerOutbox), sentIn(s.stream, one.Sequence, one.Header))
 				visiting.Unlock()
 				next = one.Sequence + 1
 			}

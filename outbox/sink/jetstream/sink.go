@@ -18,12 +18,12 @@ import (
 
 // Headers that the sink adds.
 const (
-	// HeaderOutbox identifies a message's origin: the outbox ID, a slash, and the bucket number.
-	HeaderOutbox = "Oncebox-Outbox"
+	// headerOutbox identifies a message's origin: the outbox ID, a slash, and the bucket number.
+	headerOutbox = "Oncebox-Outbox"
 	// HeaderKey is the ordering key, if there is one.
 	HeaderKey = "Oncebox-Ordering-Key"
-	// HeaderNumber is the message's position in its bucket's order. It is set only with an ordering key.
-	HeaderNumber = "Oncebox-Number"
+	// headerNumber is the message's position in its bucket's order. It is set only with an ordering key.
+	headerNumber = "Oncebox-Number"
 	// uuidHeader is where Watermill's NATS subscribers look for a message's UUID.
 	uuidHeader = "_watermill_message_uuid"
 	// serverPrefix starts the names of headers that instruct the server.

@@ -50,7 +50,7 @@ func TestSink_APageThatComesAgainIsStoredOnceAndInOrder(t *testing.T) {
 		one, err := stream.GetMsg(t.Context(), sequence+1)
 		require.NoError(t, err)
 		require.Equal(t, "red", one.Header.Get("colour"))
-		require.Equal(t, "outbox/3", one.Header.Get(sink.HeaderOutbox))
+		require.Equal(t, "outbox/3", one.Header.Get("Oncebox-Outbox"))
 		key := one.Header.Get(sink.HeaderKey)
 		require.Equal(t, page.Messages[10*next[key]+int(key[0]-'0')].ID, one.Header.Get(nats.MsgIdHdr))
 		next[key]++

@@ -156,7 +156,7 @@ func TestLeased_WithoutAnAppenderParksTheIntentAfterOneEffect(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, letters, 1)
 	require.Equal(t, dedup.ClassIndeterminate, letters[0].Class)
-	require.Contains(t, letters[0].Reason, consumer.ErrNoOutbox.Error())
+	require.Contains(t, letters[0].Reason, "handler returned messages, and the store has no outbox for them")
 }
 
 func TestLeased_StopsObservingWhenAWrappedStoreHasNoTransactions(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/sqlqueue"
+	"github.com/oncebox/oncebox/internal/engine"
 )
 
 // flowOptions are lanes and deferral. All messages have one ordering key, so that they keep their order, unless the
@@ -104,6 +105,6 @@ SELECT count(*) FROM oncebox.inbox_deferred`
 
 func noneDeferred(ctx context.Context, b *bed) (bool, error) {
 	var left int
-	err := b.pool.QueryRow(ctx, countDeferred, patience+consumer.DefaultBusyHold-2*time.Second).Scan(&left)
+	err := b.pool.QueryRow(ctx, countDeferred, patience+engine.DefaultBusyHold-2*time.Second).Scan(&left)
 	return left == 0, err
 }

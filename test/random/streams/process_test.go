@@ -147,7 +147,7 @@ func (j job) subscriber(pool *pgxpool.Pool, g group, random *rand.Rand) (message
 	if g.lanes {
 		config.Concurrency, config.Buffer = 4, 32<<random.IntN(4)
 		if g.guests { // after a takeover it repeats most of the run
-			config.Buffer = sqlqueue.DefaultBuffer
+			config.Buffer = 256
 		}
 	}
 	return sqlqueue.NewSubscriber(config)

@@ -16,7 +16,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/oncebox/oncebox/cmd/internal/design/chapters"
 	"github.com/oncebox/oncebox/cmd/internal/document"
-	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/metrics"
 	"github.com/oncebox/oncebox/store/memory"
 )
@@ -118,7 +118,7 @@ func TestMetrics_AreThereUnderTheseNames(t *testing.T) {
 
 func TestMetrics_SlowIsMeasuredByTheTimeoutsOfTheSystem(t *testing.T) {
 	t.Parallel()
-	half := consumer.DefaultHandlerTimeout / 2 / time.Second
+	half := defaults.HandlerTimeout / 2 / time.Second
 	require.Contains(t, said(shop(nil)), fmt.Sprintf("p99 above %d s, for 10 min", half))
 	told := said(shop(func(f *design.Facts) { action(t, f, "payments").Timeout = known(2 * time.Minute) }))
 	require.Contains(t, told, "1 minute in payments\n")

@@ -9,8 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
-	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/webhook"
+	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 )
 
 func TestSecurity_AChangedFactChangesItsSentence(t *testing.T) {
@@ -57,10 +58,10 @@ func TestSecurity_OfWhatIsNotProtectedYetItSaysSo(t *testing.T) {
 func TestDefaults_AreThoseOfThePackagesThatHaveThem(t *testing.T) {
 	t.Parallel()
 	told, days := said(shop(nil)), func(length time.Duration) time.Duration { return length / (24 * time.Hour) }
-	require.Contains(t, told, fmt.Sprintf("More than %d new keys in a minute", consumer.DefaultNewKeys))
-	require.Contains(t, told, fmt.Sprintf("is refused for another %d days (410)", days(consumer.DefaultTombstones)))
+	require.Contains(t, told, fmt.Sprintf("More than %d new keys in a minute", engine.DefaultNewKeys))
+	require.Contains(t, told, fmt.Sprintf("is refused for another %d days (410)", days(defaults.Tombstones)))
 	require.Contains(t, told, fmt.Sprintf("when the timestamp is more than %d minutes off", webhook.Tolerance/time.Minute))
-	require.Contains(t, told, fmt.Sprintf("Clean-up runs every %d minutes", consumer.DefaultSweepEvery/time.Minute))
+	require.Contains(t, told, fmt.Sprintf("Clean-up runs every %d minutes", defaults.SweepEvery/time.Minute))
 	sizing, err := os.ReadFile("../../../../docs/performance.md")
 	require.NoError(t, err)
 	require.Contains(t, string(sizing), "\n| claim | 100 |\n")

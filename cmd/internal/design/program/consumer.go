@@ -7,6 +7,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/design/syntax"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 )
 
 // Why the defaults are what they are, as package consumer has it.
@@ -24,7 +25,7 @@ func (r *reader) transactional(g *guard, config syntax.Value) {
 
 func (r *reader) common(g *guard, config syntax.Value) {
 	g.Retention = r.length(config, "Retention", known(consumer.DefaultRetention, r.facts.Worded(whyRetention)))
-	g.Timeout = r.length(config, "HandlerTimeout", known(consumer.DefaultHandlerTimeout, whyTimeout))
+	g.Timeout = r.length(config, "HandlerTimeout", known(defaults.HandlerTimeout, whyTimeout))
 	g.Horizon = r.length(config, "Horizon", design.Fact[time.Duration]{})
 	r.observes(g, config)
 	if key, set := r.set(config, "Key"); set {
@@ -54,7 +55,7 @@ func (r *reader) leased(g *guard, config syntax.Value) {
 	g.Kind, g.Guard = design.Message, fact(design.Lease, r.at(g.made))
 	r.common(g, config)
 	r.leasing(g, config)
-	g.MaxAttempts = r.maxAttempts(config, consumer.DefaultMaxAttempts)
+	g.MaxAttempts = r.maxAttempts(config, defaults.MaxAttempts)
 }
 
 // maxAttempts reads the setting of that name.

@@ -11,13 +11,14 @@ import (
 	"github.com/oncebox/oncebox/consumer/httpguard"
 	"github.com/oncebox/oncebox/consumer/webhook"
 	"github.com/oncebox/oncebox/internal/design/syntax"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 )
 
 // httpGuard reads a guard of HTTP endpoints.
 func (r *reader) httpGuard(g *guard, config syntax.Value) {
 	g.Kind, g.Guard = design.Request, fact(design.Lease, r.at(g.made))
 	g.Retention = r.length(config, "Retention", known(consumer.DefaultRetention, r.facts.Worded(whyRetention)))
-	g.Timeout = r.length(config, "HandlerTimeout", known(consumer.DefaultHandlerTimeout, ""))
+	g.Timeout = r.length(config, "HandlerTimeout", known(defaults.HandlerTimeout, ""))
 	g.creates = r.unset(config, "Applies")
 	r.observes(g, config)
 	r.leasing(g, config)

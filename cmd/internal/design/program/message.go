@@ -8,7 +8,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/design/syntax"
-	"github.com/oncebox/oncebox/jobs"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 )
 
 // subscription reads a handler that is added to a router of Watermill.
@@ -100,9 +100,9 @@ func (r *reader) once(call *ast.CallExpr) func(*syntax.Frame) way {
 func (r *reader) scheduled(g *guard, config syntax.Value) {
 	g.Kind, g.Guard = design.Job, fact(design.Lease, r.at(g.made))
 	g.Retention = known(consumer.DefaultRetention, r.facts.Worded(whyRetention))
-	g.Lease = r.length(config, "Lease", known(jobs.DefaultLease, "it outlasts a database failover"))
+	g.Lease = r.length(config, "Lease", known(defaults.JobLease, "it outlasts a database failover"))
 	g.Key, g.Scope = fact(design.Key{How: "the time of its schedule", By: design.Derived}, r.at(g.made)), fact(design.Everyone, r.at(g.made))
-	g.MaxAttempts = r.maxAttempts(config, jobs.DefaultMaxAttempts)
+	g.MaxAttempts = r.maxAttempts(config, defaults.JobMaxAttempts)
 	paths := map[string]design.Path{"SafeToRepeat": design.Repeat, "Manual": design.Decide}
 	if path, at := r.option(config, "Recovery"); paths[path] != "" {
 		g.Recovery = fact(design.Recovery{Path: paths[path]}, at)

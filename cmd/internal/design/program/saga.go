@@ -7,7 +7,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/oncebox/oncebox/internal/design/syntax"
-	"github.com/oncebox/oncebox/saga"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 )
 
 // attempts is how many runs of a step may fail where saga.Retry says nothing.
@@ -17,7 +17,7 @@ const attempts = 10
 func (r *reader) saga(g *guard, config syntax.Value) {
 	g.Kind, g.Guard = design.Saga, fact(design.Steps, r.at(g.made))
 	g.Recovery = known(design.Recovery{Path: design.Resume}, "the result of each step is stored with the saga")
-	g.Retention = r.length(config, "Retention", known(saga.DefaultRetention, "until then, a second start joins the first saga"))
+	g.Retention = r.length(config, "Retention", known(defaults.SagaRetention, "until then, a second start joins the first saga"))
 	g.Observes = known(false, "")
 	r.fingerprint(g, config)
 	var names []string

@@ -9,7 +9,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/design"
 	"github.com/oncebox/oncebox/internal/design/syntax"
-	"github.com/oncebox/oncebox/saga"
+	"github.com/oncebox/oncebox/internal/engine/defaults"
 )
 
 // served is what a service of the root package is given with a handler.
@@ -165,8 +165,8 @@ func (r *reader) serve() {
 		} else {
 			r.transactional(g, settings)
 		}
-		if first.served.commands && g.Retention.Known() && g.Retention.Is < saga.DefaultRetention {
-			g.Retention = known(saga.DefaultRetention, "a command's result is kept for its compensation")
+		if first.served.commands && g.Retention.Known() && g.Retention.Is < defaults.SagaRetention {
+			g.Retention = known(defaults.SagaRetention, "a command's result is kept for its compensation")
 		}
 		r.outlast(g, first.served.service)
 		if syntax.Method(g.made) == "SagaAnswers" {

@@ -1,4 +1,7 @@
-package dedup
+// Package keypart says which names and Go types can be part of a key, and how their values become text.
+//
+// Invariant: claims are derived from these texts, so they never change.
+package keypart
 
 import (
 	"encoding/hex"
@@ -8,6 +11,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/oncebox/oncebox/dedup"
 )
 
 // varying are words in a field's name that suggest something that differs between two
@@ -110,28 +115,15 @@ func vetFields(t reflect.Type) error {
 	return nil
 }
 
-// JoinParts joins length-prefixed parts into one id, so that different lists never give the same id: ("a", "bc") is
-// 1:a,2:bc and ("ab", "c") is 2:ab,1:c.
-func JoinParts(parts ...string) string {
-	joined := make([]byte, 0, 256)
-	for i, part := range parts {
-		if i > 0 {
-			joined = append(joined, ',')
-		}
-		joined = append(append(strconv.AppendInt(joined, int64(len(part)), 10), ':'), part...)
-	}
-	return string(joined)
-}
+// Texts returns value as text, or its fields in order if it is a struct. Its type must pass [VetType].
+func Texts(value any) []string { return texts(reflect.ValueOf(value)) }
 
-// KeyParts returns value as text, or its fields in order if it is a struct. Its type must pass [VetType].
-func KeyParts(value any) []string { return keyParts(reflect.ValueOf(value)) }
-
-func keyParts(v reflect.Value) []string {
+func texts(v reflect.Value) []string {
 	switch v.Kind() {
 	case reflect.Struct:
 		var parts []string
 		for i := range v.NumField() {
-			parts = append(parts, JoinParts(keyParts(v.Field(i))...))
+			parts = append(parts, dedup.JoinParts(texts(v.Field(i))...))
 		}
 		return parts
 	case reflect.Array:
