@@ -16,7 +16,7 @@ func TestStore_KeepsTheContract(t *testing.T) {
 		st := b.Store
 		return storetest.Backend{
 			Inbox: st, Letters: st, Outbox: st, Operator: st, Records: st, Calls: st, Resolver: st, Repairs: st, Watched: st, Sweeping: st,
-			References: true, Amounts: true, Expects: true, Queue: true, Expires: true, Skew: dynamodb.DefaultSkewBuffer, Troubles: b.troubles(),
+			References: true, Amounts: true, Expects: true, Queue: true, Expires: true, Skew: 5 * time.Second, Troubles: b.troubles(),
 			Advance: func(_ context.Context, d time.Duration) error {
 				st.Advance(d)
 				return nil

@@ -19,7 +19,7 @@ import (
 const (
 	DefaultTable      = "oncebox"
 	DefaultGrace      = 30 * 24 * time.Hour
-	DefaultSkewBuffer = 5 * time.Second
+	defaultSkewBuffer = 5 * time.Second
 )
 
 // An item has at most 400 KB, and a transaction 100 items; see "Constraints in Amazon DynamoDB" in its Developer Guide.
@@ -37,7 +37,7 @@ type Config struct {
 	// of a record is refused as expired. Defaults to [DefaultGrace].
 	Grace time.Duration
 	// SkewBuffer is added to each lease, at least a second. Conditions have no clock, so each process follows the service's by
-	// the Date of its answers, which is cut to seconds. Defaults to [DefaultSkewBuffer].
+	// the Date of its answers, which is cut to seconds. Defaults to 5 s.
 	SkewBuffer time.Duration
 	// MaxMessageBytes bounds a message in the outbox. Keep it within the broker's limit. Defaults to 380,000, which is the most.
 	MaxMessageBytes int
@@ -102,7 +102,7 @@ var _ interface {
 
 // New returns a store on the client. It connects to nothing. The error names every invalid field of config.
 func New(client *sdk.Client, config Config) (*Store, error) {
-	config.Table, config.SkewBuffer = cmp.Or(config.Table, DefaultTable), cmp.Or(config.SkewBuffer, DefaultSkewBuffer)
+	config.Table, config.SkewBuffer = cmp.Or(config.Table, DefaultTable), cmp.Or(config.SkewBuffer, defaultSkewBuffer)
 	config.MaxMessageBytes = cmp.Or(config.MaxMessageBytes, largestMessage)
 	shared := items.Config{
 		Clock: &clock.Clock{Step: time.Second, Lasts: time.Minute}, Skew: config.SkewBuffer, VetEvery: 10 * time.Minute, Groups: groups,

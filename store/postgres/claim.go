@@ -177,9 +177,9 @@ func checkClaim(claim store.Claim) error {
 	if err := db.CheckClaim(claim); err != nil {
 		return err
 	}
-	if !claim.At.IsZero() && claim.Consumer.Retention > RingRetention {
+	if !claim.At.IsZero() && claim.Consumer.Retention > ringRetention {
 		return fmt.Errorf("claim: Consumer.Retention: %v is longer than %v, the limit for keys with a stable time",
-			claim.Consumer.Retention, RingRetention)
+			claim.Consumer.Retention, ringRetention)
 	}
 	return nil
 }

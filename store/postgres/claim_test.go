@@ -236,7 +236,7 @@ func TestClaim_LongRetentionWithAStableTimeIsRefused(t *testing.T) {
 	t.Parallel()
 	db := setup(t)
 	claim := claimOf(t, dedup.Key{ID: "1", At: time.Now()})
-	claim.Consumer.Retention = postgres.RingRetention + time.Hour
+	claim.Consumer.Retention = 31*24*time.Hour + time.Hour
 	_, _, err := open(t, db).Begin(t.Context(), claim)
 	require.ErrorContains(t, err, "Consumer.Retention")
 }

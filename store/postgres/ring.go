@@ -12,14 +12,14 @@ const (
 	// RingMaxAge is the maximum age at which an intent with a stable time is claimed in the ring of
 	// daily tables. Older intents are claimed in the main inbox table.
 	RingMaxAge = 31 * day
-	// RingRetention is the longest retention of a consumer whose keys have a stable time.
-	RingRetention = 31 * day
+	// ringRetention is the longest retention of a consumer whose keys have a stable time.
+	ringRetention = 31 * day
 
 	day = 24 * time.Hour
 )
 
 // The build fails when a table would hold two days at once.
-const _ = uint((db.RingDays*day - RingMaxAge - RingRetention - 2*day) / day)
+const _ = uint((db.RingDays*day - RingMaxAge - ringRetention - 2*day) / day)
 
 // claimYoung inserts into the ring in one statement, for an intent at least an hour short of RingMaxAge
 // (744 hours). No other transaction can be inserting it into inbox, so that needs no check.

@@ -22,9 +22,6 @@ import (
 	"github.com/oncebox/oncebox/store/postgres/internal/sagas"
 )
 
-// DefaultSchema is where the tables live unless another schema is named: "oncebox".
-const DefaultSchema = db.DefaultSchema
-
 var errEndTimeout = errors.New("time for the end of the transaction is over")
 
 // Config is the configuration of a store. The zero value is ready to use.
@@ -65,7 +62,7 @@ const maxMessageBytes = 64 << 20
 func (c Config) withDefaults() (Config, error) {
 	var wrong []error
 	if c.Schema == "" {
-		c.Schema = DefaultSchema
+		c.Schema = db.DefaultSchema
 	}
 	if len(c.Schema) > 63 {
 		wrong = append(wrong, fmt.Errorf("Schema: %d bytes, more than the 63 of a Postgres name", len(c.Schema)))

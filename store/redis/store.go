@@ -21,7 +21,7 @@ import (
 const (
 	DefaultPrefix  = "oncebox"
 	DefaultGrace   = 7 * 24 * time.Hour
-	DefaultConfirm = time.Second
+	defaultConfirm = time.Second
 )
 
 // largestAnswer keeps one answer from stalling the server.
@@ -58,7 +58,7 @@ type Config struct {
 	// Keeps is [ByService], [ByReplicas] or [MayForget]. Required.
 	Keeps Keeps
 	// Confirm is how long a write waits for replicas, at least a millisecond. It must be less than the client's ReadTimeout. Defaults
-	// to [DefaultConfirm].
+	// to 1 s.
 	Confirm time.Duration
 	// Prefix is in each key, as in "{oncebox:3f}…". It has 1 to 64 letters, digits and signs of "-_.". Defaults to
 	// [DefaultPrefix].
@@ -130,7 +130,7 @@ var _ interface {
 // New returns a store on a client of one server, of a Sentinel's primary, or of a cluster. It uses only primaries, and connects
 // to nothing yet. The error names every invalid field of config.
 func New(client goredis.UniversalClient, config Config) (*Store, error) {
-	config.Confirm, config.Prefix = cmp.Or(config.Confirm, DefaultConfirm), cmp.Or(config.Prefix, DefaultPrefix)
+	config.Confirm, config.Prefix = cmp.Or(config.Confirm, defaultConfirm), cmp.Or(config.Prefix, DefaultPrefix)
 	config.Logger = logs.Or(config.Logger)
 	shared := items.Config{
 		Clock: &clock.Clock{Step: time.Microsecond, Lasts: time.Second}, VetEvery: time.Minute, Groups: groups,

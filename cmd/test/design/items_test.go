@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	sdk "github.com/aws/aws-sdk-go-v2/service/dynamodb"
@@ -87,7 +88,7 @@ func TestItems_DefaultsAreThoseOfTheStores(t *testing.T) {
 	said := read("redis")
 	require.Equal(t, []any{redis.DefaultPrefix, redis.DefaultGrace}, []any{said.Place.Is, said.Grace.Is})
 	said = read("dynamodb")
-	require.Equal(t, []any{dynamodb.DefaultTable, dynamodb.DefaultGrace, dynamodb.DefaultSkewBuffer}, []any{said.Place.Is, said.Grace.Is, said.SkewBuffer.Is})
+	require.Equal(t, []any{dynamodb.DefaultTable, dynamodb.DefaultGrace, 5 * time.Second}, []any{said.Place.Is, said.Grace.Is, said.SkewBuffer.Is})
 }
 
 var someKey = dedup.Key{Scope: "tenant", ID: "order-1"}
