@@ -116,7 +116,7 @@ type core struct {
 func New[Tx any](db Database[Tx], config Config) *Service[Tx] {
 	s := &Service[Tx]{txFrom: db.txFrom, appender: db.appender}
 	s.asFunction = ondemand.HandleOf(s.becomeFunction)
-	s.forTests = rehearsal.HandleOf(s.takeApart)
+	s.forTests = rehearsal.HandleOf(s.takeApart, s.consumerNamed)
 	config.Logger = logs.Or(config.Logger)
 	s.levels = make(map[string]sql.IsolationLevel)
 	s.config, s.runner, s.firsts = config, sync.OnceValues(s.newRunner), make(chan struct{}, 1)

@@ -19,15 +19,14 @@ import (
 // broker. Any mistake in s fails the test. to is the provider that a leased handler calls, as in [NewLeased], or nil.
 func Service[Tx any](t testing.TB, s *oncebox.Service[Tx], name string, to *Provider) *Harness {
 	t.Helper()
-	if _, _, leased, err := s.Wiring(name); err != nil {
+	wired, err := rehearsal.ConsumerOf(s, name)
+	if err != nil {
 		t.Fatalf("consumertest: the service can't start:\n%v", err)
-	} else if !leased && to != nil {
+	} else if !wired.Leased && to != nil {
 		t.Fatalf("consumertest: consumer %q is transactional, and a rollback does not undo a call to a provider: add it with HandleLeased", name)
 	}
-	parts := partsOf(t, s)
-	wired := parts.Consumers[slices.IndexFunc(parts.Consumers, func(one rehearsal.Consumer) bool { return one.Config.Name == name })]
 	wired.Config.Name = ownName(name)
-	return harnessOf(t, parts, wired, to)
+	return harnessOf(t, partsOf(t, s), wired, to)
 }
 
 // harnessOf returns a harness for a consumer of a service. to is ignored unless it is leased.

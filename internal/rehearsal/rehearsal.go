@@ -45,10 +45,15 @@ type Saga struct {
 }
 
 // Handle is embedded in oncebox.Service. Through it, [Of] reaches the service, and users see no method for that.
-type Handle struct{ parts func() (Service, error) }
+type Handle struct {
+	parts func() (Service, error)
+	named func(string) (Consumer, error)
+}
 
 // HandleOf returns the handle of a service.
-func HandleOf(parts func() (Service, error)) Handle { return Handle{parts} }
+func HandleOf(parts func() (Service, error), named func(string) (Consumer, error)) Handle {
+	return Handle{parts, named}
+}
 
 func (h Handle) rehearsalHandle() Handle { return h }
 
@@ -57,6 +62,11 @@ type Holder interface{ rehearsalHandle() Handle }
 
 // Of returns the parts of a service. The error lists every mistake that shows without a connection.
 func Of(service Holder) (Service, error) { return service.rehearsalHandle().parts() }
+
+// ConsumerOf returns one of the consumers that [Of] returns. Its Horizon is not set, since no broker is asked.
+func ConsumerOf(service Holder, name string) (Consumer, error) {
+	return service.rehearsalHandle().named(name)
+}
 
 // Recorder stands in for a service in a unit test. It travels in the context, since oncebox.Publish and oncebox.Cancel take nothing else.
 type Recorder struct {

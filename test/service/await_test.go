@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/rehearsal"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
@@ -334,7 +335,7 @@ func TestAwait_MistakesAreRefusedAtTheStart(t *testing.T) {
 		definition := awaiting(s, time.Hour)
 		change(s, &definition)
 		oncebox.AddSaga(s, definition)
-		_, _, _, err := s.Wiring("waiting")
+		_, err := rehearsal.ConsumerOf(s, "waiting")
 		require.ErrorContains(t, err, says)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/rehearsal"
 )
 
 func TestHandle_LooksUpTheTypeOfAMessageOnce(t *testing.T) {
@@ -83,17 +84,17 @@ func TestWiring_FunctionsThatATestReplacesCount(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := setup(t).shop()
 			oncebox.Handle(s.Service, "billing", "orders", notePlaced)
-			config, handler, _, err := s.Wiring("billing")
+			wired, err := rehearsal.ConsumerOf(s, "billing")
 			require.NoError(t, err)
 			var last consumer.EventKind
-			config.OnEvent = func(_ context.Context, event consumer.Event) { last = event.Kind }
-			c.replace(&config.Config)
-			billing, err := consumer.New(s.Store(), config.Config)
+			wired.Config.OnEvent = func(_ context.Context, event consumer.Event) { last = event.Kind }
+			c.replace(&wired.Config.Config)
+			billing, err := consumer.New(s.Store(), wired.Config.Config)
 			require.NoError(t, err)
 			for cents := range int64(2) {
 				msg, err := s.Encode(OrderPlaced{"o1", cents + 1})
 				require.NoError(t, err)
-				_, err = billing.Middleware(handler)(msg)
+				_, err = billing.Middleware(wired.Handler)(msg)
 				require.NoError(t, err)
 			}
 			require.Equal(t, c.second, last)

@@ -16,6 +16,7 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/broker/sqlqueue"
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/rehearsal"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
@@ -81,11 +82,11 @@ func checkStrayWrites[Tx any](s *shop[Tx], inTx func(context.Context, Tx) error,
 		oncebox.Handle(s.Service, name, "orders", func(ctx context.Context, tx Tx, _ OrderPlaced) error { return handle(ctx, tx) })
 	}
 	for name := range handlers { // one at a time, so that no run sees the writes of another
-		config, handler, _, err := s.Wiring(name)
+		wired, err := rehearsal.ConsumerOf(s, name)
 		require.NoError(t, err)
-		protector, err := consumer.New(s.Store(), config.Config)
+		protector, err := consumer.New(s.Store(), wired.Config.Config)
 		require.NoError(t, err)
-		protected := protector.Middleware(handler)
+		protected := protector.Middleware(wired.Handler)
 		warned := func() int { return strings.Count(s.log.String(), `outside of its claim" consumer=`+name+" ") }
 		isWrong, runs := strings.HasPrefix(name, "wrong"), 21
 		if strings.Contains(name, "busy") {
@@ -98,11 +99,11 @@ func checkStrayWrites[Tx any](s *shop[Tx], inTx func(context.Context, Tx) error,
 		}
 		require.Equal(t, strings.Count(name, "wrong"), warned(), "%s\n%s", name, &s.log)
 
-		next, err := consumer.New(s.Store(), config.Config) // it reports with its first message
+		next, err := consumer.New(s.Store(), wired.Config.Config) // it reports with its first message
 		require.NoError(t, err)
 		msg, err := s.Encode(OrderPlaced{"last", 1})
 		require.NoError(t, err)
-		require.NoError(t, errorOf(next.Middleware(handler)(msg)))
+		require.NoError(t, errorOf(next.Middleware(wired.Handler)(msg)))
 		s.until("the doctor can see "+name, func() bool {
 			reports, err := triage.ReportsOf(t.Context(), roles.Of(s.Store()), name, store.ReportsDistinct)
 			require.NoError(t, err)

@@ -21,6 +21,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/rehearsal"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/test/service/pb"
@@ -167,11 +168,11 @@ func identify[T any](t *testing.T, payload string) (dedup.Key, dedup.Fingerprint
 	s := oncebox.New(oncebox.Postgres("postgres://localhost/unused"), oncebox.Config{})
 	oncebox.Handle(s, "billing", "orders", func(context.Context, pgx.Tx, T) error { return nil })
 	oncebox.Describe(s, oncebox.Type[T]{Name: "Line"})
-	config, _, _, err := s.Wiring("billing")
+	wired, err := rehearsal.ConsumerOf(s, "billing")
 	require.NoError(t, err)
 	msg := message.NewMessage("", []byte(payload))
-	key, keyErr := config.Key.Key(msg)
-	fingerprint, err := config.Fingerprint(msg)
+	key, keyErr := wired.Config.Key.Key(msg)
+	fingerprint, err := wired.Config.Fingerprint(msg)
 	return key, fingerprint, errors.Join(keyErr, err)
 }
 
@@ -318,7 +319,7 @@ func TestTags_RefuseWhatWouldSilentlyMeanSomethingElse(t *testing.T) {
 	}
 	s := oncebox.New(oncebox.Postgres("postgres://localhost/unused"), oncebox.Config{})
 	oncebox.Handle(s, "billing", "orders", nothing[unclear])
-	_, _, _, err := s.Wiring("billing")
+	_, err := rehearsal.ConsumerOf(s, "billing")
 	for _, said := range []string{"service_test.unclear and service_test.customer have a key", `"Lines": tags in its elements don't count`, "can't be compared"} {
 		require.ErrorContains(t, err, said)
 	}
@@ -336,10 +337,10 @@ func TestTags_RefuseWhatWouldSilentlyMeanSomethingElse(t *testing.T) {
 		s := oncebox.New(oncebox.Postgres("postgres://localhost/unused"), oncebox.Config{})
 		oncebox.Handle(s, "billing", "orders", notePlaced)
 		oncebox.Describe(s, oncebox.Type[OrderPlaced]{Same: same})
-		config, _, _, err := s.Wiring("billing")
+		wired, err := rehearsal.ConsumerOf(s, "billing")
 		require.NoError(t, err)
-		five, _ := config.Fingerprint(message.NewMessage("", []byte(`{"cents": 5}`)))
-		six, err := config.Fingerprint(message.NewMessage("", []byte(`{"cents": 6}`)))
+		five, _ := wired.Config.Fingerprint(message.NewMessage("", []byte(`{"cents": 5}`)))
+		six, err := wired.Config.Fingerprint(message.NewMessage("", []byte(`{"cents": 6}`)))
 		return five.Equal(six), err
 	}
 	equal, err := compare(func(o OrderPlaced) any { return []any{*big.NewInt(o.Cents)} })

@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/rehearsal"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
 )
@@ -140,22 +141,22 @@ func (l *life) forestall(ctx context.Context, s step) error {
 }
 
 func (p *process) forestall(ctx context.Context, m *sent) (never bool, _ error) {
-	config, _, leased, err := p.service.Wiring(p.consumer())
+	wired, err := rehearsal.ConsumerOf(p.service, p.consumer())
 	if err != nil {
 		return false, err
 	}
-	key, err := config.Key.Key(m.message())
+	key, err := wired.Config.Key.Key(m.message())
 	if err != nil {
 		return false, err
 	}
-	if leased {
-		paying, err := consumer.NewLeased(p.service.Store(), config)
+	if wired.Leased {
+		paying, err := consumer.NewLeased(p.service.Store(), wired.Config)
 		if err != nil {
 			return false, err
 		}
 		return paying.Forestall(ctx, key)
 	}
-	booking, err := consumer.New(p.service.Store(), config.Config)
+	booking, err := consumer.New(p.service.Store(), wired.Config.Config)
 	if err != nil {
 		return false, err
 	}
