@@ -82,7 +82,7 @@ func TestPostgres_MigrationsOfTheServiceMayMakeTheTablesOfOncebox(t *testing.T) 
 
 func exists(t *testing.T, database string) (found bool) {
 	t.Helper()
-	conn, err := pgx.Connect(t.Context(), os.Getenv("ONCEBOX_POSTGRES_DSN"))
+	conn, err := pgx.Connect(t.Context(), os.Getenv(consumertest.DSNVariable))
 	require.NoError(t, err)
 	defer conn.Close(context.Background())
 	require.NoError(t, conn.QueryRow(t.Context(), `SELECT EXISTS (SELECT FROM pg_database WHERE datname = $1)`, database).Scan(&found))
@@ -125,16 +125,16 @@ func TestPostgres_WhatDeadProgramsHaveLeftIsDropped(t *testing.T) {
 
 func TestPostgres_SaysWhatItNeeds(t *testing.T) {
 	t.Parallel()
-	require.Contains(t, program(t, "ONCEBOX_POSTGRES_DSN="), "there is no Postgres to test on: set ONCEBOX_POSTGRES_DSN to the address of a server")
-	require.Contains(t, program(t, "ONCEBOX_POSTGRES_DSN="+as(t, "consumertest_plain", "")),
+	require.Contains(t, program(t, consumertest.DSNVariable+"="), "there is no Postgres to test on: set ONCEBOX_POSTGRES_DSN to the address of a server")
+	require.Contains(t, program(t, consumertest.DSNVariable+"="+as(t, "consumertest_plain", "")),
 		"permission denied to create database (SQLSTATE 42501). Each test has a database of its own: let the role make them (ALTER ROLE … CREATEDB)")
-	require.Contains(t, program(t, "ONCEBOX_POSTGRES_DSN="+as(t, "consumertest_creator", "CREATEDB")), "--- PASS", "it needs no more")
+	require.Contains(t, program(t, consumertest.DSNVariable+"="+as(t, "consumertest_creator", "CREATEDB")), "--- PASS", "it needs no more")
 }
 
 // as makes a role for the test, and returns the server's address for it, as for a pool.
 func as(t *testing.T, role, rights string) string {
 	t.Helper()
-	dsn := os.Getenv("ONCEBOX_POSTGRES_DSN")
+	dsn := os.Getenv(consumertest.DSNVariable)
 	role += "_" + strconv.Itoa(os.Getpid())
 	conn, err := pgx.Connect(t.Context(), dsn)
 	require.NoError(t, err)

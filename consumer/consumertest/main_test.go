@@ -6,13 +6,14 @@ import (
 	"os"
 	"testing"
 
+	"github.com/oncebox/oncebox/consumer/consumertest"
 	"github.com/oncebox/oncebox/internal/testing/embedpg"
 )
 
 // TestMain sees to it that there is a server: without one the tests on Postgres would be skipped. Programs that
 // tests start have what these give them.
 func TestMain(m *testing.M) {
-	if _, named := os.LookupEnv("ONCEBOX_POSTGRES_DSN"); named {
+	if _, named := os.LookupEnv(consumertest.DSNVariable); named {
 		os.Exit(m.Run())
 	}
 	server, err := embedpg.Start(context.Background(), embedpg.Config{})
@@ -20,7 +21,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	os.Setenv("ONCEBOX_POSTGRES_DSN", server.DSN)
+	os.Setenv(consumertest.DSNVariable, server.DSN)
 	code := m.Run()
 	server.Stop()
 	os.Exit(code)

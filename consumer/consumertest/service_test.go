@@ -73,7 +73,7 @@ func (e *ending) end(how, format string, args []any) {
 }
 
 func TestPostgres_AMissingServerIsNeverSkippedInCI(t *testing.T) {
-	for _, name := range []string{"ONCEBOX_POSTGRES_DSN", "TF_BUILD", "JENKINS_URL", "TEAMCITY_VERSION", "CODEBUILD_BUILD_ID"} {
+	for _, name := range []string{consumertest.DSNVariable, "TF_BUILD", "JENKINS_URL", "TEAMCITY_VERSION", "CODEBUILD_BUILD_ID"} {
 		t.Setenv(name, "")
 	}
 	for ci, want := range map[string]string{"": "skipped", "false": "skipped", "true": "failed", "1": "failed"} {

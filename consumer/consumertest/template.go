@@ -84,7 +84,7 @@ func ownerOn(ctx context.Context, dsn string) (*owner, error) {
 	}
 	conn, err := connect(ctx, dsn)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", dsnVariable, err)
+		return nil, fmt.Errorf("%s: %w", DSNVariable, err)
 	}
 	own := &owner{lock: conn}
 	if err := sweep(ctx, conn); err != nil {
@@ -234,7 +234,7 @@ func inDatabase(dsn, database string) (string, error) {
 	}
 	parsed, err := url.Parse(dsn)
 	if err != nil {
-		return "", fmt.Errorf("%s: is not a URL", dsnVariable) // the error would show it
+		return "", fmt.Errorf("%s: is not a URL", DSNVariable) // the error would show it
 	}
 	parsed.Path = "/" + database
 	if query := parsed.Query(); query.Has("dbname") {

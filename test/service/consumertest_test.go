@@ -37,7 +37,7 @@ func addHandlers(s *oncebox.Service[pgx.Tx]) {
 
 func TestBilling_Survives(t *testing.T) {
 	t.Parallel()
-	server(t, "ONCEBOX_POSTGRES_DSN")
+	server(t, consumertest.DSNVariable)
 	db := consumertest.Postgres(t, createTables)
 	consumertest.Survives(t, func(t *testing.T) consumertest.Case {
 		_, err := db.Pool.Exec(t.Context(), `TRUNCATE invoice`)
@@ -56,7 +56,7 @@ func TestBilling_Survives(t *testing.T) {
 
 func TestPayments_Survives(t *testing.T) {
 	t.Parallel()
-	server(t, "ONCEBOX_POSTGRES_DSN")
+	server(t, consumertest.DSNVariable)
 	db := consumertest.Postgres(t, createTables)
 	consumertest.Survives(t, func(t *testing.T) consumertest.Case {
 		_, err := db.Pool.Exec(t.Context(), `TRUNCATE invoice`)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/testcontainers/testcontainers-go"
 	container "github.com/testcontainers/testcontainers-go/modules/postgres"
+
+	"github.com/oncebox/oncebox/consumer/consumertest"
 )
 
 func TestMain(m *testing.M) {
@@ -17,7 +19,7 @@ func TestMain(m *testing.M) {
 		log.Fatal(err)
 	}
 	defer func() { _ = testcontainers.TerminateContainer(server) }()
-	if err := os.Setenv("ONCEBOX_POSTGRES_DSN", server.MustConnectionString(ctx, "sslmode=disable")); err != nil {
+	if err := os.Setenv(consumertest.DSNVariable, server.MustConnectionString(ctx, "sslmode=disable")); err != nil {
 		log.Fatal(err)
 	}
 	m.Run()
