@@ -20,7 +20,8 @@ var ErrWindowOver = errors.New("provider may have forgotten an earlier call, and
 // ErrParametersDiffer means that a call was made before with other parameters or credentials, so no call was
 // made. Name the calls by [WithStep] only if they are two: each step has its own key, so a retry would charge again. Else
 // leave out of the parameters what changes between tries, or list a rotated key in [TransportConfig.SameAccount].
-var ErrParametersDiffer = errors.New("call was made before with other parameters or credentials; name each of several calls by WithStep")
+var ErrParametersDiffer = errors.New("call was made before with other parameters or credentials, so it is not sent; " +
+	"name different calls by WithStep once no retry is open, since a retry under a new step takes effect again")
 
 // retryError is an [ErrParametersDiffer] for a retry, which must not get a step of its own.
 type retryError string

@@ -63,6 +63,34 @@ func TestCompare_RefusesWhatWouldLoseDoubleOrStrand(t *testing.T) {
 	}
 }
 
+func TestCompare_RefusesAnotherGroupThatWouldMissClaims(t *testing.T) {
+	t.Parallel()
+	regrouped := changed(func(s *start, _ *typ) { s.Group = "billing-2" })
+	require.Empty(t, signed(first().Terms).Compare(regrouped).Refusals)
+	rekeyed := signed(changed(func(s *start, _ *typ) { s.Keys["Paid"] = `"ref"` }).Terms, first().Terms)
+	renamed, ownKeys, formerRules := signed(first().Terms), signed(first().Terms), signed(first().Terms)
+	renamed.Took, ownKeys.OwnKeys, formerRules.RulesAccepted = []string{contract.Move("invoicing", "Paid")}, []string{"a", "b"}, true
+	for name, c := range map[string]*contract.Contract{"tags": rekeyed, "name": renamed, "Key": ownKeys, "rules": formerRules} {
+		require.ErrorContains(t, errors.Join(c.Compare(regrouped).Refusals...), `had the Group "billing"`, name)
+	}
+}
+
+func TestCompare_RefusesAnotherTopicThanAServiceHasReported(t *testing.T) {
+	t.Parallel()
+	c := new(contract.Contract)
+	c.Adopt(contract.Reported("transactional", "sales", "Paid\t\"id\""), noon)
+	require.ErrorContains(t, errors.Join(c.Compare(first()).Refusals...), `has read the topic "sales"`)
+}
+
+func TestCompare_NamesAChangeFromTagsByItsKey(t *testing.T) {
+	t.Parallel()
+	namesFor := func(key string) []string {
+		now := changed(func(s *start, _ *typ) { s.Keys["Paid"], s.OwnKey = contract.OwnKey, key })
+		return refusal.Names(errors.Join(signed(first().Terms).Compare(now).Refusals...))
+	}
+	require.NotEqual(t, namesFor(`JSONFields("id")`), namesFor(`JSONFields("ref")`))
+}
+
 func TestCompare_LetsHarmlessChangesStart(t *testing.T) {
 	t.Parallel()
 	for i, change := range []func(*start, *typ){

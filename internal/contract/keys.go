@@ -90,7 +90,7 @@ func (c *Contract) missedClaims(start Start) (all []miss) {
 		all = append(all, miss{Change{"leased", strconv.FormatBool(now.Leased)}, "changes between Handle and HandleLeased, whose claims are separate"})
 	}
 	if now.source() != last.source() { // no type keeps its key then
-		return append(all, miss{Change{"keys", string(encoded(last.Keys)), string(encoded(now.Keys))},
+		return append(all, miss{Change{"keys", string(encoded(last.Keys)), c.Last().OwnKey, string(encoded(now.Keys)), start.OwnKey},
 			fmt.Sprintf("took its keys from %s, and now takes them from %s: Configure the Key and the Fingerprint that it had, or none if it had none",
 				last.source(), now.source())})
 	}

@@ -162,8 +162,7 @@ func (c *Contract) mayHaveHad(typ string, hasRun bool) bool {
 // alive is the last sign of life in the backup.
 func (c *Contract) OtherKeysUntil(terms Terms, alive time.Time) (until time.Time) {
 	for _, d := range c.Deployments {
-		alone := Contract{Deployments: []Deployment{d}}
-		if differ(d.Topic, terms.Topic) || len(alone.missedClaims(Start{Terms: terms})) == 0 {
+		if !d.hasOtherKeys(terms) {
 			continue
 		}
 		last := alive

@@ -60,7 +60,7 @@ func (c *Contract) CompareTopic(v *Verdict, name string, now Start, all []Neighb
 		switch isNew := len(c.Deployments) == 0 && mayRunOn(gained[0]); {
 		case isNew && (len(moved) > 0 || !other.isBeside(now)):
 			sure := len(moved) > 0 || other.HasRun && (now.Group == other.Last().Group || isSlip(name, other.Name))
-			v.Object(now, returning || !sure, Change{"rename", other.Name},
+			v.Object(now, returning || !sure, Change{"rename", other.Name, now.Group},
 				"is new, and has the topic and types of consumer %q, which this service lacks.%s If that was renamed, give it its name back: "+
 					"a new name has no claims, and handles again all that the topic holds. If it is meant to, Configure Rebuilds", other.Name, other.howToRunBeside(now))
 		default:
@@ -69,7 +69,7 @@ func (c *Contract) CompareTopic(v *Verdict, name string, now Start, all []Neighb
 				if mayRunOn(typ) {
 					otherWay = other.howToRunBeside(now)
 				}
-				v.Object(now, returning || !other.Retired.IsZero(), Change{"takeover", other.Name, typ.theirs, typ.as},
+				v.Object(now, returning || !other.Retired.IsZero(), Change{"takeover", other.Name, typ.theirs, typ.as, now.Group},
 					"takes over %s from consumer %q, whose claims it does not get.%s Messages that the topic still holds, or that "+
 						"return, would be handled again: leave the type with %[2]q, or first give this consumer a topic of its own", typ, other.Name, otherWay)
 			}

@@ -88,6 +88,11 @@ func TestCompareTopic_RefusesATypeThatComesToOtherClaims(t *testing.T) {
 		s.now.Consent.Names = refusal.Names(s.verdict().Refusals[0])
 		require.Empty(t, s.verdict().Refusals, name)
 		require.Len(t, s.verdict().Warnings, 1, name)
+		if s.now.Group == "billing" {
+			s.stop()
+		}
+		s.now.Group = "another"
+		require.Len(t, s.verdict().Refusals, 1, "%s: the name is for its Group, since a new one reads the topic again", name)
 	}
 }
 

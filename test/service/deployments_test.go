@@ -219,6 +219,7 @@ func TestEvents_RefuseADeploymentThatWouldForgetItsClaims(t *testing.T) {
 			refused := deploy(true)
 			b.until("it is refused, or handled again", func() bool { return strings.Contains(b.log.String(), changed.refusal) || len(b.book()) > 1 })
 			require.NoError(t, refused.stop())
+			require.Regexp(t, `handler of package cqrs is refused.*Configure Accept`, b.log.String(), "the service's own log has the name")
 			back := deploy(false)
 			back.await("billing duplicate", 1)
 			require.NoError(t, back.stop())

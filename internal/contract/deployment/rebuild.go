@@ -50,7 +50,7 @@ func (r *Deployment) planRebuild(ctx context.Context, all contracts, d *Consumer
 	if last := earlier.Last(); last != nil && !findsClaims(last.Terms, d.Terms) {
 		danger := fmt.Errorf("its keys or the names of its types are not those of %s, so it can't tell whose events were published. "+
 			"It would publish for all messages from now on, even if the other does too", mistake.Consumer(name))
-		change := contract.Change{"rebuild", name, fmt.Sprintf("%q %q", last.Keys, d.Terms.Keys)}
+		change := contract.Change{"rebuild", name, fmt.Sprintf("%q %q", last.Keys, d.Terms.Keys), d.OwnKey}
 		if err := d.consent().Refusal(change, danger); err != nil && !d.Outset.Republish {
 			return err
 		}
