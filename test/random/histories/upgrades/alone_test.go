@@ -9,14 +9,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// openAlone returns a run that judges the library of a commit as if it were this tree's.
-func openAlone(t *testing.T, commit string) *run {
+// openThisTree returns a run that judges this tree alone.
+func openThisTree(t *testing.T) *run {
 	t.Helper()
-	r := &run{Config: Config{From: commit, Histories: 1, Beds: 1}}
+	r := &run{Config: Config{Histories: 1, Beds: 1}}
 	closeAll, err := r.open(t.Context())
 	require.NoError(t, err)
 	t.Cleanup(closeAll)
-	r.alone = true
 	return r
 }
 
@@ -30,15 +29,20 @@ func faultOf(t *testing.T, r *run, story string) *fault {
 
 const refundInAnEnvelope = "consumer billing whole-event; send m1 nameless cloudevent; send m2 nameless cloudevent refund"
 
-func TestAlone_FindsTheRefundThatAReleaseBooksAsAnOrder(t *testing.T) {
+func TestAlone_FindsARefundThatIsBookedAsAnOrder(t *testing.T) {
 	t.Parallel()
-	require.ErrorContains(t, faultOf(t, openAlone(t, "cbfb85d0"), refundInAnEnvelope), "surplus: OrderPlaced m2 of billing")
+	s := parse(t, refundInAnEnvelope)
+	b := books{sent: []sent{{s[1], "m1/0"}, {s[2], "m2/1"}}}
+	for _, m := range b.sent {
+		b.items = append(b.items, item{0, "billing", "OrderPlaced", m.Name, m.cents()})
+	}
+	require.ErrorContains(t, b.wrongAlone(s[:1]), "surplus: OrderPlaced m2 of billing")
 }
 
 // Each story is right, until a trigger makes the database break a promise.
 func TestAlone_NoticesEachBrokenPromise(t *testing.T) {
 	t.Parallel()
-	r := openAlone(t, "")
+	r := openThisTree(t)
 	const loseLetter, ofLetter = "DELETE FROM oncebox.dead_letter", "AFTER INSERT ON oncebox.dead_letter"
 	for _, c := range []struct{ name, story, when, does, want string }{
 		{"an effect is doubled", "consumer billing; send m1", "AFTER INSERT ON effect", "INSERT INTO effect SELECT NEW.* WHERE pg_trigger_depth() = 1", "surplus"},

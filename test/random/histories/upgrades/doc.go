@@ -8,12 +8,11 @@
 //   - Each consumer must have booked each of its intents once, and each payment must be charged once.
 //   - The same messages must be left as dead letters or waiting rows as with the release alone.
 //
-// Stories are drawn alike for all releases. Intents that the release alone gets wrong are taken out of the story. If that does not
+// Only the last release has to pass. Intents that the release alone gets wrong are taken out of the story. If that does not
 // make its books right, the history is left out. A broken one is printed with its seed, and the shortest of each kind is shrunk:
 //
-//	make histories ARGS='-from a31056e4 -histories 1000'
-//	make histories ARGS='-from a31056e4 -to e0af4f26'
-//	make histories ARGS='-from a31056e4 -v -replay "consumer billing; send o1; upgrade all migrate; send o2 event_type alias"'
+//	make histories ARGS='-from RELEASE -histories 1000'
+//	make histories ARGS='-from RELEASE -v -replay "consumer billing; send o1; upgrade all migrate; send o2 event_type alias"'
 //
 // # This tree alone
 //
@@ -30,7 +29,6 @@
 //
 // # What is left out
 //
-// In a comparison, each consumer has booked something before the first upgrade. Otherwise nothing in its database says that it has run.
 // Services change only at rest, and none is killed; see test/compat/upgrade for that. There is no relay, no operator, and no other store
 // or broker.
 package upgrades

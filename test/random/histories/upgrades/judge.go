@@ -109,31 +109,6 @@ func (b books) faults(consumers script.Story) (all []*fault) {
 	return all
 }
 
-// passed returns a fault for each message without a handler that a later one of its ordering key has passed in spite of HoldKey.
-func (b books) passed(consumers script.Story) (all []*fault) {
-	for _, consumer := range consumers {
-		isLeft := func(m sent) bool {
-			return slices.ContainsFunc(b.leftovers, func(one leftover) bool {
-				return one.Database == m.database() && one.Consumer == consumer.Name && one.Message == m.uuid
-			})
-		}
-		hasKey := func(m sent) bool {
-			return m.Has("keyed") || m.kind() != shop.Scans && (consumer.Has("ordered") || consumer.Name == "accounts")
-		}
-		for i, m := range b.sent {
-			if !consumer.Has("hold") || consumer.Has("no-defer") || !hasKey(m) || !isLeft(m) || readingOf(consumer, consumers, m).rule != unhandled {
-				continue
-			}
-			if slices.ContainsFunc(b.sent[i+1:], func(later sent) bool {
-				return later.database() == m.database() && later.account() == m.account() && hasKey(later) && !isLeft(later)
-			}) {
-				all = append(all, &fault{verdict: "passed", what: m.uuid + " of " + consumer.Name, why: "its type has no handler, and its key is not held", intent: m.Name})
-			}
-		}
-	}
-	return all
-}
-
 func (b books) whyMissing(missing item) string {
 	for _, one := range b.leftovers {
 		if one.intent() == missing.ID && (one.Consumer == missing.Consumer || one.Consumer == "checkout" && missing.Consumer == "selling") {
@@ -173,14 +148,4 @@ func (b books) leftoversBeyond(other books, except map[leftover]bool) *leftover 
 		}
 	}
 	return nil
-}
-
-func (b books) allHaveBooked(consumers script.Story, databases int) bool {
-	booked := map[item]bool{}
-	for _, one := range b.items {
-		if one.Kind != charged {
-			booked[item{Database: one.Database, Consumer: one.Consumer}] = true
-		}
-	}
-	return len(booked) == len(consumers)*databases
 }

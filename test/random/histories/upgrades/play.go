@@ -3,7 +3,6 @@ package upgrades
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -20,11 +19,10 @@ type play struct {
 	consumers    script.Story
 	release, new *worker // new is nil if the release runs alone
 	verbose      bool
-	judgedAlone  bool // so nothing depends on what the upgrade finds
+	judgedAlone  bool // so all retries are played to their end
 
 	upgraded map[string]bool      // by service
 	running  map[string][]process // likewise
-	switched bool                 // some upgrade has begun
 	starts   int
 	rotated  int
 	// aged means that the stores' clocks have jumped, so that running services take each other for gone. noticed is when
@@ -66,10 +64,7 @@ var verbs = map[string]func(*play, context.Context, script.Step) error{
 	"quiet": (*play).quiet,
 }
 
-// errUnknown is about a story in which a consumer is upgraded that has left no trace.
-var errUnknown = errors.New("a consumer has booked nothing before the upgrade")
-
-// run returns the books at the end of a story. Errors include a *fault, and errUnknown.
+// run returns the books at the end of a story. Errors include a *fault.
 func (p *play) run(ctx context.Context, s script.Story) (_ books, err error) {
 	p.upgraded, p.running, p.databases = map[string]bool{}, map[string][]process{}, p.bed.databases[:databasesOf(s)]
 	p.consumers = consumersOf(s)
@@ -207,14 +202,6 @@ func (p *play) deploy(ctx context.Context, step script.Step) error {
 	if len(p.running) > 0 {
 		if err := p.rest(ctx); err != nil {
 			return err
-		}
-	}
-	if !p.switched && !p.judgedAlone {
-		if err := p.read(ctx); err != nil {
-			return err
-		}
-		if p.switched = true; !p.allHaveBooked(p.consumers, len(p.databases)) {
-			return errUnknown
 		}
 	}
 	if p.new != nil && step.Has("migrate") {

@@ -9,7 +9,6 @@ import (
 	"os"
 	"regexp"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -181,13 +180,13 @@ func (r *run) compare(ctx context.Context, b *bed, s script.Story, tries int) (c
 	for c.story = s; ; tries-- {
 		var err error
 		alone, err = (&play{bed: b, release: r.release, verbose: r.Verbose}).run(ctx, c.story)
-		if _, is := errors.AsType[*fault](err); is || errors.Is(err, errUnknown) {
+		if _, is := errors.AsType[*fault](err); is {
 			c.wrong, err = err, nil
 		}
 		if err != nil || c.wrong != nil {
 			return c, err
 		}
-		faults := append(alone.faults(consumers), alone.passed(consumers)...)
+		faults := alone.faults(consumers)
 		if len(faults) == 0 {
 			break
 		}
@@ -208,31 +207,7 @@ func (r *run) compare(ctx context.Context, b *bed, s script.Story, tries int) (c
 	} else if c.fault, _ = errors.AsType[*fault](err); c.fault != nil {
 		err = nil
 	}
-	if err == nil && c.fault != nil && c.fault.verdict == "surplus" {
-		c.wrong, err = r.luck(ctx, b, c)
-	}
 	return c, err
-}
-
-// luck returns the surplus of an upgrade if the release alone has it too, once that intent repeats no member, and spells none otherwise.
-// Then the program takes another's message for its own, and the release has only failed to decode it.
-func (r *run) luck(ctx context.Context, b *bed, c comparison) (wrong, _ error) {
-	plain, same := slices.Clone(c.story), []fault{*c.fault}
-	for i, one := range plain {
-		switch id, _ := (sent{Step: one}).content(); {
-		case one.Verb != "send", id != c.fault.intent:
-		case id == one.Name:
-			plain[i].Words = one.Without("repeated", "repeated-key")
-		default: // a scan, whose only order is in the other spelling
-			plain[i].Words = one.Without("both-spellings").With("repeated-key")
-			same = append(same, fault{c.fault.verdict, strings.Replace(c.fault.what, id, one.Name, 1), c.fault.why, one.Name})
-		}
-	}
-	alone, err := (&play{bed: b, release: r.release}).run(ctx, plain)
-	if err == nil && slices.ContainsFunc(alone.faults(consumersOf(plain)), func(f *fault) bool { return slices.Contains(same, *f) }) {
-		return fmt.Errorf("only its form keeps the release from the same: %w", c.fault), nil
-	}
-	return nil, err
 }
 
 // mostLeftOut is how many stories in a row may be left out before the release counts as broken, or the test.

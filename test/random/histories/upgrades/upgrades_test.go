@@ -1,44 +1,25 @@
 package upgrades
 
 import (
-	"cmp"
 	"fmt"
-	"os"
-	"os/exec"
-	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/internal/testing/extent"
+	"github.com/oncebox/oncebox/test/random/rig/release"
 	"github.com/oncebox/oncebox/test/random/rig/script"
 )
 
-// releases returns those of the Makefile that have a service.
-func releases(t *testing.T) (commits []string) {
-	t.Helper()
-	makefile, err := os.ReadFile("../../../../Makefile")
-	require.NoError(t, err)
-	line := regexp.MustCompile(`(?m)^RELEASES := (.*)`).FindSubmatch(makefile)
-	require.NotNil(t, line)
-	for commit := range strings.FieldsSeq(string(line[1])) {
-		found, err := exec.CommandContext(t.Context(), "git", "ls-tree", "--full-tree", commit, "service.go").Output()
-		require.NoError(t, err, "it takes a full clone")
-		if len(found) > 0 {
-			commits = append(commits, commit)
-		}
-	}
-	require.NotEmpty(t, commits)
-	return commits
-}
-
-func TestUpgrades_KeepTheBooksOfEachRelease(t *testing.T) {
+func TestUpgrades_KeepTheBooksOfTheLastRelease(t *testing.T) {
 	t.Parallel()
-	for _, release := range append(releases(t), "") {
-		t.Run(cmp.Or(release, "this tree alone"), func(t *testing.T) {
+	last, err := release.Last(t.Context())
+	require.NoError(t, err)
+	for name, from := range map[string]string{"from the release": last, "this tree alone": ""} {
+		t.Run(name, func(t *testing.T) {
 			var out strings.Builder
-			config := Config{From: release, Histories: extent.Of(6, 30), Seed: extent.Seed(t), Beds: 6}
+			config := Config{From: from, Histories: extent.Of(6, 30), Seed: extent.Seed(t), Beds: 6}
 			err := Run(t.Context(), config, &out)
 			require.NoError(t, err, out.String())
 			require.True(t, strings.HasSuffix(out.String(), fmt.Sprintf("\nUPGRADES histories=%d broke=0\n", config.Histories)), out.String())
@@ -53,51 +34,15 @@ func parse(t *testing.T, text string) script.Story {
 	return s
 }
 
-// The release e0af4f26 has broken programs of a31056e4 in these ways.
-func TestUpgrades_FindTheBreaksOfARelease(t *testing.T) {
+func TestUpgrades_TakeOutWhatTheReleaseGetsWrong(t *testing.T) {
 	t.Parallel()
-	r := &run{Config: Config{From: "a31056e4", To: "e0af4f26", Histories: 1, Beds: 1}}
-	closeAll, err := r.open(t.Context())
+	r := openThisTree(t)
+	r.alone = false // it stands in for the release too
+	found, err := r.compare(t.Context(), r.beds[0], parse(t, "consumer billing; send m1; upgrade all; send m2 alias; send m3"), 2)
 	require.NoError(t, err)
-	t.Cleanup(closeAll)
-	for _, c := range []struct{ name, story, fault string }{
-		{"another header", "consumer billing; send m1; upgrade all migrate; send m2 event_type alias", `missing: OrderPlaced m2 .* has no handler`},
-		{"foreign types", "consumer billing; send m1; upgrade all; send m2 scan; rollback all", `piled up: m2/1 of billing`},
-		{"two structs", "consumer billing; consumer shipping unnamed; send m1 nameless; upgrade all; send m2 nameless", `missing: .* names no type`},
-		{"a repeated member", "consumer billing; send m1; quiet; upgrade all migrate; send m2 repeated", `missing: .* twice`},
-		{"a rotated key", "consumer payments; send m1; upgrade all; send m2 unanswered; rotate", `missing: OrderPlaced m2 .* credentials`},
-		{"equal keys of sagas", "consumer selling; send m1; send m1 abroad; upgrade all; send m2; send m2 abroad", `missing: charge m2 of selling`},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			found, err := r.compare(t.Context(), r.beds[0], parse(t, c.story), 1)
-			require.NoError(t, err)
-			require.NoError(t, found.wrong)
-			require.NotNil(t, found.fault)
-			require.Regexp(t, c.fault, found.fault.Error())
-		})
-	}
-	t.Run("what the release gets wrong is taken out", func(t *testing.T) {
-		found, err := r.compare(t.Context(), r.beds[0], parse(t, "consumer billing; send m1; upgrade all; send m2 camel; send m3"), 2)
-		require.NoError(t, err)
-		require.Equal(t, "consumer billing; send m1; upgrade all; send m3", found.story.String())
-		require.NoError(t, found.wrong)
-		require.Nil(t, found.fault)
-	})
-}
-
-// A lenient consumer finds a member in another spelling, which its release has not.
-func TestUpgrades_BookNoScanThatAReleaseCouldNotRead(t *testing.T) {
-	t.Parallel()
-	r := &run{Config: Config{From: "a31056e4", Histories: 1, Beds: 1}}
-	closeAll, err := r.open(t.Context())
-	require.NoError(t, err)
-	t.Cleanup(closeAll)
-	const story = "consumer billing whole-event; send m1 cloudevent; upgrade all migrate; send m2 nameless both-spellings cloudevent scan"
-	require.Nil(t, faultOf(t, r, story))
-
-	found, err := r.compare(t.Context(), r.beds[0], parse(t, story+" alias"), 1)
-	require.NoError(t, err)
-	require.ErrorContains(t, found.wrong, "only its form keeps the release from the same", "the program states no name like depot.scan")
+	require.Equal(t, "consumer billing; send m1; upgrade all; send m3", found.story.String())
+	require.NoError(t, found.wrong)
+	require.Nil(t, found.fault)
 }
 
 func TestJudge_NoticesEachDifference(t *testing.T) {

@@ -1,4 +1,4 @@
-// Package shop is the program whose library is upgraded. It uses only the API of a31056e4, the first release with a service.
+// Package shop is the program whose library is upgraded. It uses only what both the last release and this tree have.
 package shop
 
 import (
