@@ -1,32 +1,28 @@
-// Command upgrade replaces the processes of a release by those of this tree, one after another and under load, and
+// Command upgrade replaces the processes of the last release by those of this tree, one after another and under load, and
 // goes a step back in between. It then turns encryption on while a process of the release still runs, and rotates the
 // key. Each order must have one invoice and one event in plain text at the end.
 //
-// The release is a commit of this repository. Its service is built from the same file as ours, which uses what both
-// have. Run it by `make upgrade`.
+// The release's service is built from the same file as ours, which uses what both have. Run it by `make upgrade`.
 package main
 
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"os/signal"
-	"path/filepath"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/oncebox/oncebox/consumer/sealed"
 	"github.com/oncebox/oncebox/internal/testing/child"
 	"github.com/oncebox/oncebox/test/kit/brokers"
+	"github.com/oncebox/oncebox/test/random/rig/release"
 )
 
-// released is the oldest release that has to work beside this tree.
-const released = "1bfadef"
+// service is built with each library.
+var service = release.Program{"test/compat/upgrade/service"}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -39,9 +35,11 @@ func main() {
 }
 
 func run(ctx context.Context, args []string, out io.Writer) (err error) {
-	flags := flag.NewFlagSet("upgrade", flag.ContinueOnError)
-	from := flags.String("from", released, "commit of the release that runs first")
-	if err := flags.Parse(args); err != nil {
+	if len(args) > 0 {
+		return errors.New("it takes no arguments")
+	}
+	last, err := release.Last(ctx)
+	if err != nil {
 		return err
 	}
 	dir, err := os.MkdirTemp("", "oncebox-upgrade-")
@@ -49,12 +47,12 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	before, after := filepath.Join(dir, "before"), filepath.Join(dir, "after")
-	fmt.Fprintln(os.Stderr, "building the service of", *from, "and ours …")
-	if err := build(ctx, *from, dir, before); err != nil {
+	before, err := service.Build(ctx, last, dir)
+	if err != nil {
 		return err
 	}
-	if err := command(ctx, "", "go", "build", "-o", after, "./test/compat/upgrade/service"); err != nil {
+	after, err := service.Build(ctx, "", dir)
+	if err != nil {
 		return err
 	}
 	s, err := open(ctx, fmt.Sprintf("upgrade_%d", time.Now().UnixNano()), before)
@@ -75,50 +73,6 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	}
 	if found.keys != 2 {
 		return errors.New("the outbox was not encrypted with two keys: the run proves nothing")
-	}
-	return nil
-}
-
-// build builds the service with the library of a commit.
-func build(ctx context.Context, commit, dir, into string) error {
-	tree, service := filepath.Join(dir, "tree"), filepath.Join(dir, "service")
-	if err := os.MkdirAll(service, 0o755); err != nil {
-		return err
-	}
-	source, err := os.ReadFile("test/compat/upgrade/service/main.go")
-	if err != nil {
-		return fmt.Errorf("run it in the top folder of the repository: %w", err)
-	}
-	if err := os.WriteFile(filepath.Join(service, "main.go"), source, 0o644); err != nil {
-		return err
-	}
-	steps := [][]string{
-		{"", "git", "clone", "--quiet", "--shared", "--no-checkout", ".", tree},
-		{tree, "git", "checkout", "--quiet", commit},
-		{"", "cp", tree + "/test/go.mod", tree + "/test/go.sum", service},
-		{service, "go", "mod", "edit", "-module", "service", "-replace", "github.com/oncebox/oncebox=" + tree,
-			// The service needs none of these, and a commit has only one.
-			"-droprequire", "github.com/oncebox/oncebox/internal/brokers", "-droprequire", "github.com/oncebox/oncebox/test/brokers",
-			"-droprequire", "github.com/oncebox/oncebox/test/kit/brokers"},
-		{service, "go", "build", "-mod=mod", "-o", into, "."},
-	}
-	for _, step := range steps {
-		if err := command(ctx, step[0], step[1:]...); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// command runs one in a folder.
-func command(ctx context.Context, dir string, words ...string) error {
-	one := exec.CommandContext(ctx, words[0], words[1:]...)
-	one.Dir = dir
-	if dir != "" {
-		one.Env = append(os.Environ(), "GOWORK=off")
-	}
-	if said, err := one.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w\n%s", strings.Join(words, " "), err, said)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-// Command service is a shop's service by what each release of oncebox has: it compiles with the oldest one.
+// Command service is a shop's service that compiles with the last release of oncebox, and with this tree.
 //
 // `service migrate` makes the tables. `service` runs a consumer and a relay until SIGTERM.
 package main
@@ -20,14 +20,12 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/nats"
+	"github.com/oncebox/oncebox/consumer/sealed"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/jetstream"
 	"github.com/oncebox/oncebox/store/postgres"
 )
-
-// configure sets what releases don't have.
-var configure = func(*postgres.Config) error { return nil }
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
@@ -61,8 +59,10 @@ func run(ctx context.Context, name string, migrate bool) error {
 		return err
 	}
 	config := postgres.Config{Schema: name}
-	if err := configure(&config); err != nil {
-		return err
+	if os.Getenv(sealed.DefaultVariable) != "" {
+		if config.Encryption, err = sealed.FromEnvironment(sealed.DefaultVariable); err != nil {
+			return err
+		}
 	}
 	st, err := postgres.New(pool, config)
 	if err != nil {
