@@ -24,19 +24,19 @@ type sink struct {
 }
 
 func (s *sink) Publish(_ context.Context, page outbox.Page) []error {
-	return outbox.PublishChains(page.Messages, 1, func(one store.Outgoing) error {
-		if one.Key == "" {
-			one.Key = one.ID
+	return outbox.PublishChains(page.Messages, 1, func(outgoing store.Outgoing) error {
+		if outgoing.Key == "" {
+			outgoing.Key = outgoing.ID
 		}
-		if one.Key == s.refuses {
+		if outgoing.Key == s.refuses {
 			return dedup.Permanent(errors.New("is refused"))
 		}
-		assert.Equal(s.t, "orders", one.Topic)
-		assert.Equal(s.t, payload, one.Payload)
-		assert.Subset(s.t, one.Headers, metadata)
+		assert.Equal(s.t, "orders", outgoing.Topic)
+		assert.Equal(s.t, payload, outgoing.Payload)
+		assert.Subset(s.t, outgoing.Headers, metadata)
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.taken[one.Key] = append(s.taken[one.Key], one.ID)
+		s.taken[outgoing.Key] = append(s.taken[outgoing.Key], outgoing.ID)
 		return nil
 	})
 }
@@ -55,10 +55,12 @@ func (s shop) relay(st transactional, refuses string, want map[string][]string, 
 		listed, err := st.ListParked(s.Context(), 0, 10, false)
 		require.NoError(t, err)
 		require.Len(t, listed, parked)
-		if *stepFlag != "" { // a release that is stopped while it saves its progress publishes that page again; this tree must not
+		if s.isRelease { // a release that is stopped while it saves its progress publishes that page again; this tree must not
 			state, err := st.State(s.Context())
 			require.NoError(t, err)
-			require.Zero(t, state.Oldest())
+			for _, bucket := range state.Buckets {
+				require.Zero(t, bucket.Oldest)
+			}
 		}
 	})
 	require.Equal(s, want, to.taken)
@@ -80,18 +82,4 @@ func (s shop) writeOutbox(st transactional) {
 	s.send(st, "flowing", "second", 0)
 	s.send(st, "delayed", "due", time.Millisecond)
 	s.send(st, "delayed", "tomorrow", 24*time.Hour)
-}
-
-func (s shop) finishOutbox(st transactional) {
-	s.send(st, "flowing", "third", 0)
-	s.relay(st, "", map[string][]string{"flowing": {"first", "second", "third"}, "delayed": {"due"}, "declined": {"declined"}, "poison": {"poison"}}, 3)
-	dead, err := st.ListParked(s.Context(), 0, 10, true)
-	require.NoError(s, err)
-	require.Len(s, dead, 1)
-	require.NoError(s, st.RetryParked(s.Context(), store.Order{Number: dead[0].Number, Who: who, Why: why}))
-	s.relay(st, "", map[string][]string{"blocked": {"dead", "parked", "behind"}}, 0)
-	state, err := st.State(s.Context())
-	require.NoError(s, err)
-	require.EqualValues(s, 1, state.Delayed)
-	require.Zero(s, state.Oldest())
 }

@@ -3,6 +3,7 @@ package layouts_test
 import (
 	"context"
 	"log/slog"
+	"reflect"
 	"testing"
 	"time"
 
@@ -17,6 +18,7 @@ const (
 	patience = 2 * time.Minute
 	glance   = 50 * time.Millisecond
 	who, why = "ada", "its cause is fixed"
+	scope    = "tenant-7"
 )
 
 var (
@@ -28,15 +30,20 @@ var (
 	metadata = map[string]string{"trace.id": "größe"}
 )
 
-// backend has the roles of all three stores.
+// The first releases with something, by their positions in the Makefile's RELEASES.
+const (
+	withReferences = 1 // in calls to providers
+	withServices   = 2 // and with deferral, encryption, and other stores than Postgres
+	withOurRules   = 4 // of reading messages
+)
+
+// backend has the roles of all stores.
 type backend interface {
 	store.Inbox
 	store.Records
 	store.ProviderCalls
 	store.Resolver
 	store.Repairs
-	store.Checking
-	Prepare(ctx context.Context) error
 }
 
 type transactional interface {
@@ -45,53 +52,53 @@ type transactional interface {
 	store.Operator
 }
 
-type whole interface {
+type withSagas interface {
 	transactional
 	store.Sagas
-	store.Deferring
 }
 
 // shop leaves unfinished work of each kind that its store has, or finishes that.
 type shop struct {
 	*testing.T
 	st backend
+	// bank is the address of the payment provider.
+	bank string
+	// writer is the position in RELEASES of the release that writes. This tree comes after the last.
+	writer int
+	// isRelease is false in the process of this tree.
+	isRelease bool
 }
 
-func (s shop) prepare() { require.NoError(s, s.st.Prepare(s.Context())) }
-
+// write leaves the kinds of work that every release has.
 func (s shop) write() {
 	s.writeRecords()
+	s.writePayment()
 	if st, is := s.st.(transactional); is {
 		s.writeClaims()
 		s.writeOutbox(st)
 	}
-	if st, is := s.st.(whole); is {
-		s.writeDeferred(st)
+	if st, is := s.st.(withSagas); is {
 		s.writeSaga(st)
+		s.writePayingSaga(st)
 	}
 }
 
-func (s shop) finish() {
-	require.NoError(s, s.st.Check(s.Context(), store.UseService))
-	s.finishRecords()
-	if st, is := s.st.(transactional); is {
-		s.finishClaims()
-		s.finishOutbox(st)
+// with sets a field that the oldest releases lack.
+func with[T any](value T, field string, to any) T {
+	if found := reflect.ValueOf(&value).Elem().FieldByName(field); found.IsValid() {
+		found.Set(reflect.ValueOf(to))
 	}
-	if st, is := s.st.(whole); is {
-		s.finishDeferred(st)
-		s.finishSaga(st)
-	}
+	return value
 }
 
-func keyOf(id string) dedup.Key { return dedup.Key{Scope: "tenant-7", ID: id} }
+func keyOf(id string) dedup.Key { return dedup.Key{Scope: scope, ID: id} }
 
 func (s shop) claim(of store.Consumer, id string) store.Claim {
 	claim, err := dedup.NewClaimID(of.Name, keyOf(id))
 	require.NoError(s, err)
 	fingerprint, err := dedup.Schema{Action: "order", Fields: []dedup.Field{{Name: "id"}}}.Fingerprint(map[string]dedup.Value{"id": dedup.String(id)})
 	require.NoError(s, err)
-	return store.Claim{ID: claim, Consumer: of, Scope: keyOf(id).Scope, Fingerprint: fingerprint, IdleTimeout: 50 * time.Second}
+	return with(store.Claim{ID: claim, Consumer: of, Fingerprint: fingerprint, IdleTimeout: 50 * time.Second}, "Scope", scope)
 }
 
 // runUntil runs a part until the assertions of done hold.
