@@ -65,7 +65,7 @@ func (s shop) finishRecords() {
 	require.Len(s, calls, 1)
 	wanted := reference
 	if s.writer < withReferences {
-		wanted = ""
+		wanted = calls[0].DerivedReference(paying.Name, keyOf("paid"))
 	}
 	require.Equal(s, []any{"paid", wanted, provider.Completed}, []any{calls[0].Key, calls[0].Reference, calls[0].Fate()})
 	called, err := s.st.ListCalled(ctx, store.CallQuery{Provider: "acquirer"}, 10)

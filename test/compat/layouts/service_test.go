@@ -16,13 +16,14 @@ import (
 
 // order has its key in a member that a CloudEvent has too.
 type order struct {
-	ID string `json:"id" once:"key,nofingerprint"`
+	ID    string `json:"id" once:"key"`
+	Cents int64  `json:"cents" once:"same"`
 }
 
 // Payloads of orders. The first release with a service takes the ID of the envelope, and later ones that of its data.
 const (
-	withTwoKeys = `{"specversion":"1.0","id":"evt-1","source":"/shop","type":"order","data":{"id":"17"}}`
-	ordinary    = `{"id":"ordinary"}`
+	withTwoKeys = `{"specversion":"1.0","id":"evt-1","source":"/shop","type":"order","data":{"id":"17","cents":500}}`
+	ordinary    = `{"id":"ordinary","cents":300}`
 )
 
 // service is a service with any type of transaction.
