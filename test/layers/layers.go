@@ -60,6 +60,7 @@ var layers = []*layer{
 		packages: `store/postgres shards test/random/differential test/random/rig/... test/random/histories/...
 			test/random/world/... test/random/streams test/libraries/avro test/libraries/logins test/libraries/ratelimit
 			test/service/handlers test/libraries/databases/... test/libraries/appending test/faults/failover test/measure/growth`,
+		guests:   map[string]string{"test/compat/layouts": `\w+_OnPostgres`},
 		subjects: "store/postgres/... migrations " + ofEveryStore,
 	},
 	{
