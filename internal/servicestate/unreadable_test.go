@@ -22,6 +22,8 @@ func (u unreadable) Contract(context.Context, string) (store.Contract, error) {
 	return store.Contract{}, u.refusal
 }
 
+func (u unreadable) Contracts(context.Context) ([]store.Contract, error) { return nil, u.refusal }
+
 func TestLoad_DoesNotTakeAStateThatItCannotReadForNone(t *testing.T) {
 	t.Parallel()
 	for _, refusal := range []error{store.ErrNoRights, store.ErrNoTables} {
@@ -30,5 +32,7 @@ func TestLoad_DoesNotTakeAStateThatItCannotReadForNone(t *testing.T) {
 		require.ErrorIs(t, err, refusal)
 		_, err = servicestate.LoadLifecycle(t.Context(), st)
 		require.ErrorIs(t, err, refusal)
+		_, err = new(servicestate.TimedKeys).Read(t.Context(), st, "checkout")
+		require.ErrorIs(t, err, refusal, "a guess could change provider keys")
 	}
 }
