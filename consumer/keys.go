@@ -18,7 +18,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/msgtype/decoded"
-	"github.com/oncebox/oncebox/internal/stored/keypart"
+	"github.com/oncebox/oncebox/internal/stored/typedkey"
 	"github.com/oncebox/oncebox/internal/unavailable"
 )
 
@@ -154,7 +154,7 @@ func faultOf(k Keyer) error {
 type suspectName struct{ error }
 
 func vetName(name string) error {
-	if err := keypart.VetName(name); err != nil {
+	if err := typedkey.VetName(name); err != nil {
 		return suspectName{fmt.Errorf("%w; if the producer writes it once and repeats it, as an event's own time, wrap the key in consumer.Sure", err)}
 	}
 	return nil
@@ -476,7 +476,7 @@ func PayloadDigest(scope string, window time.Duration, instant func(msg *message
 // In a struct, "", 0 and false are valid parts if the producer has sent them. For an optional part, decode the field into a
 // pointer, and supply a value when it is nil.
 func BusinessKey[T any, K comparable](pick func(T) K) Keyer {
-	fault := keypart.VetType(reflect.TypeFor[K]())
+	fault := typedkey.VetType(reflect.TypeFor[K]())
 	if fault != nil {
 		fault = fmt.Errorf("%w; for an event's own time, use consumer.Sure(consumer.JSONFields(…)) or consumer.KeyOf", fault)
 	}
@@ -502,7 +502,7 @@ func BusinessKey[T any, K comparable](pick func(T) K) Keyer {
 		if err := sure(msg.Payload, body, pick, picked); err != nil {
 			return dedup.Key{}, err
 		}
-		return dedup.Key{Scope: dedup.Global, ID: onePart(keypart.Texts(picked))}, nil
+		return dedup.Key{Scope: dedup.Global, ID: onePart(typedkey.Texts(picked))}, nil
 	}, fault, false, "BusinessKey(" + contract.Unseen + ")"}
 }
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net/url"
 
-	"github.com/oncebox/oncebox/internal/stored/keypart"
+	"github.com/oncebox/oncebox/internal/stored/typedkey"
 	"github.com/oncebox/oncebox/internal/text/jsontree"
 )
 
@@ -58,7 +58,7 @@ func (o OneEvent) check() error {
 		if place == (Place{}) {
 			wrong = append(wrong, errors.New("ID: a place is empty"))
 		}
-		if err := keypart.VetName(cmp.Or(place.Header, place.Field, place.Query)); err != nil && !o.Sure {
+		if err := typedkey.VetName(cmp.Or(place.Header, place.Field, place.Query)); err != nil && !o.Sure {
 			wrong = append(wrong, fmt.Errorf("ID: %w; if it is, set Sure", err))
 		}
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
-	"github.com/oncebox/oncebox/internal/erased"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/internal/restore/age"
@@ -213,7 +212,7 @@ func (c *Core) wasErased(ctx context.Context, d *delivery, letter store.DeadLett
 	if d.verdict == dedup.FailedBefore && letter.Class == dedup.ClassPermanent {
 		failed = letter.ClaimID
 	}
-	at, err := c.roles.Drops.Dropped(ctx, erased.Mark(letter.ID(), failed, letter.Class))
+	at, err := c.roles.Drops.Dropped(ctx, parked.ErasedMark(letter.ID(), failed, letter.Class))
 	return err == nil && !at.IsZero()
 }
 

@@ -9,7 +9,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
-	"github.com/oncebox/oncebox/internal/erased"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/internal/rules"
 )
@@ -72,7 +72,7 @@ func dropLetter(ctx context.Context, w *work, own m, order store.ErasureOrder) (
 	if doc == nil {
 		return false, err
 	}
-	mark := erased.Mark(doc.ID, doc.head().ClaimID, doc.Class)
+	mark := parked.ErasedMark(doc.ID, doc.head().ClaimID, doc.Class)
 	if err := w.s.note(ctx, trailDoc{About: store.AboutLetter, Consumer: doc.Consumer, Letter: mark, Verb: store.VerbDrop, Who: order.Who, Why: order.Why}); err != nil {
 		return false, err
 	}

@@ -16,7 +16,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/stored/keypart"
+	"github.com/oncebox/oncebox/internal/stored/typedkey"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -98,7 +98,7 @@ func vetCommand() *cobra.Command {
 			"delivery metadata are not. Only names are judged: one that may be a business date, such as created_at, passes.\n\n"+
 			"The field names are read from standard input, one per line:\n"+
 			"  printf 'order_id\\ntimestamp\\n' | oncebox keys vet",
-		keypart.VetName)
+		typedkey.VetName)
 }
 
 // refusedLine is a line of the input that was refused. It does not hold the line, which may be a key.

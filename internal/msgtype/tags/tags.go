@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/stored/keypart"
+	"github.com/oncebox/oncebox/internal/stored/typedkey"
 )
 
 // Type is what the tags of a struct say. Its fields are in the order of their stored paths, so that neither moving nor
@@ -191,7 +191,7 @@ func (r *reader) note(word string, field Field, of reflect.Type) error {
 	switch word {
 	case "key":
 		r.Key = append(r.Key, field)
-		if err := keypart.VetName(field.Path); err != nil || field.Of == timeType {
+		if err := typedkey.VetName(field.Path); err != nil || field.Of == timeType {
 			return fmt.Errorf(`%w; if the producer writes it once and repeats it, as an event's own time, tag it with once:"key=sure"`, errors.Join(vetPart(of), err))
 		}
 		return vetPart(of)
@@ -222,7 +222,7 @@ func (r *reader) note(word string, field Field, of reflect.Type) error {
 var timeType = reflect.TypeFor[time.Time]()
 
 func vetPart(of reflect.Type) error {
-	if err := keypart.VetType(indirect(of)); err != nil {
+	if err := typedkey.VetType(indirect(of)); err != nil {
 		return fmt.Errorf("%w; a key is made of strings, integers and UUIDs", err)
 	}
 	if indirect(of).Kind() == reflect.Struct {
@@ -349,5 +349,5 @@ func textOf(value reflect.Value) string {
 			return string(text)
 		}
 	}
-	return keypart.Texts(value.Interface())[0]
+	return typedkey.Texts(value.Interface())[0]
 }

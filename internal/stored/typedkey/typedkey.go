@@ -1,4 +1,5 @@
 // Package typedkey makes the type of a message a part of its key, for consumers and for the commands that look a key up.
+// It also says which names and Go types can be part of a key, and how their values become text.
 //
 // Invariant: claims are derived from these keys, so they never change.
 package typedkey

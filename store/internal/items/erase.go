@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/erased"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/internal/rules"
 )
@@ -163,7 +163,7 @@ func (s *Store) eraseLetter(ctx context.Context, key Key, order store.ErasureOrd
 		}
 		if done = r.intent != nil && !r.intent.isDoubtful(s); done {
 			e.removeLetter(r, store.VerbDrop, store.LetterOrder{Who: order.Who, Why: order.Why})
-			mark := erased.Mark(r.letter.ID, r.letter.ClaimID, r.letter.Class)
+			mark := parked.ErasedMark(r.letter.ID, r.letter.ClaimID, r.letter.Class)
 			e.note(store.TrailEntry{About: store.AboutLetter, Consumer: r.letter.Consumer.Name, Letter: mark, Verb: store.VerbDrop, Who: order.Who, Why: order.Why})
 		}
 		return err

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/erased"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/internal/rules"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
@@ -72,7 +72,7 @@ func dropLetter(ctx context.Context, s *Store, _ place, order store.ErasureOrder
 		if err := on.Row(ctx, s.db.In(readLetter), []any{db.UUIDOf(letter)}, &claim, &consumer, &class); err != nil {
 			return err
 		}
-		mark := erased.Mark(letter, claim.Bytes, dedup.Class(class))
+		mark := parked.ErasedMark(letter, claim.Bytes, dedup.Class(class))
 		_, err := on.Exec(ctx, s.db.In(markErased), []any{db.UUIDOf(mark), consumer, order.Who, order.Why})
 		return err
 	})

@@ -1,6 +1,4 @@
-// Package erased names the mark that the erasure of a dead letter leaves. A store records the mark like the drop of a
-// letter with that ID. A consumer that finds it does not store the message again.
-package erased
+package parked
 
 import (
 	"crypto/sha256"
@@ -8,11 +6,12 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 )
 
-// Mark returns the mark of a letter. If its intent has failed, the mark covers every message of that intent, since a
+// ErasedMark returns the mark that the erasure of a dead letter leaves. A store records it like the drop of a letter with that ID,
+// and a consumer that finds it does not store the message again. If the letter's intent has failed, the mark covers every message of that intent, since a
 // producer may send it again under another ID.
 //
 // Invariant: marks are stored, so the function never changes.
-func Mark(letter [16]byte, claim dedup.ClaimID, class dedup.Class) [16]byte {
+func ErasedMark(letter [16]byte, claim dedup.ClaimID, class dedup.Class) [16]byte {
 	if !claim.IsZero() && (class == dedup.ClassPermanent || class == dedup.ClassExhausted || class == dedup.ClassIndeterminate) {
 		letter = claim
 	}

@@ -1,4 +1,4 @@
-package keypart_test
+package typedkey_test
 
 import (
 	"reflect"
@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/stored/keypart"
+	"github.com/oncebox/oncebox/internal/stored/typedkey"
 )
 
 func TestVetName(t *testing.T) {
@@ -16,14 +16,14 @@ func TestVetName(t *testing.T) {
 		"time", "timestamp", "ts", "now", "nonce", "attempt", "retryCount", "RetryCount", "x-death", "delivery_tag", "redelivered",
 		"order.timestamp", "created.date", "sent-time", "traceparent", "numDelivered", "Nats-Delivery",
 	} {
-		require.Error(t, keypart.VetName(name), name)
+		require.Error(t, typedkey.VetName(name), name)
 	}
 	for _, name := range []string{
 		"order_id", "event_id", "timesheet_id", "nowhere", "tsar", "delivery_id", "value_date", "due_date", "attemptable", "daten", "statement",
 	} {
-		require.NoError(t, keypart.VetName(name), name)
+		require.NoError(t, typedkey.VetName(name), name)
 	}
-	require.ErrorContains(t, keypart.VetName("sent_time"), `"time"`)
+	require.ErrorContains(t, typedkey.VetName("sent_time"), `"time"`)
 }
 
 func TestVetType(t *testing.T) {
@@ -37,16 +37,16 @@ func TestVetType(t *testing.T) {
 	type withTime struct{ At time.Time }
 	type withName struct{ Attempt int }
 	for _, value := range []any{"", 0, uint8(0), true, [16]byte{}, account(0), good{}} {
-		require.NoError(t, keypart.VetType(reflect.TypeOf(value)), "%T", value)
+		require.NoError(t, typedkey.VetType(reflect.TypeOf(value)), "%T", value)
 	}
 	for _, value := range []any{
 		nil, 1.5, time.Time{}, time.Second, new(string), []string{}, map[string]string{}, [2]string{}, struct{}{}, withTime{}, withName{}, struct{ hidden string }{},
 	} {
-		require.Error(t, keypart.VetType(reflect.TypeOf(value)), "%T", value)
+		require.Error(t, typedkey.VetType(reflect.TypeOf(value)), "%T", value)
 	}
-	require.ErrorContains(t, keypart.VetType(reflect.TypeOf(withTime{})), "field At")
+	require.ErrorContains(t, typedkey.VetType(reflect.TypeOf(withTime{})), "field At")
 	require.Equal(t, []string{"1:7", "1:x", "32:000000000000000000000000000000ff"},
-		keypart.Texts(good{Account: 7, Order: "x", ID: [16]byte{15: 255}}))
+		typedkey.Texts(good{Account: 7, Order: "x", ID: [16]byte{15: 255}}))
 }
 
 // The retry at 15:01 must have the key of the try at 14:59: a clock may not get in.
@@ -56,5 +56,5 @@ func TestVet_RefusesAKeyThatChangesWithTheClock(t *testing.T) {
 		Order string
 		At    time.Time
 	}
-	require.ErrorContains(t, keypart.VetType(reflect.TypeOf(key{})), "must not vary with time")
+	require.ErrorContains(t, typedkey.VetType(reflect.TypeOf(key{})), "must not vary with time")
 }

@@ -1,7 +1,4 @@
-// Package keypart says which names and Go types can be part of a key, and how their values become text.
-//
-// Invariant: claims are derived from these texts, so they never change.
-package keypart
+package typedkey
 
 import (
 	"encoding/hex"
