@@ -10,7 +10,6 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/destination"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/store"
 )
 
 func TestRelay_SendsWhereTheServicesDo(t *testing.T) {
@@ -55,7 +54,7 @@ func TestOutboxReset_ASplitSaysWhatBecomesOfDelayedMessages(t *testing.T) {
 	require.Contains(t, errOut, "may be newer: 2")
 }
 
-func TestRelay_DoubtsAnAddressThatTheServicesDoNotUse(t *testing.T) {
+func TestRelay_RefusesAnAddressThatTheServicesDoNotUse(t *testing.T) {
 	b := setup(t)
 	last, err := destination.Read(t.Context(), roles.Of(b.Store))
 	require.NoError(t, err)
@@ -64,8 +63,6 @@ func TestRelay_DoubtsAnAddressThatTheServicesDoNotUse(t *testing.T) {
 		_, errOut := b.do(status, append([]string{"relay", "--dry-run", "--nats"}, more...)...)
 		return errOut
 	}
-	require.Contains(t, relay(0, "nats://127.0.0.1:3"), "add --same-broker", "a script for an earlier release goes on")
-	require.NoError(t, b.SaveContract(t.Context(), store.Contract{Consumer: "billing", Revision: 1, Terms: []byte(`{"reading":"strict"}`)}))
 	require.Contains(t, relay(cli.StatusFailed, "nats://127.0.0.1:3"), "add --same-broker")
 	require.Empty(t, relay(0, "nats://127.0.0.1:3", "--same-broker")+relay(0, "127.0.0.1:2"))
 }
