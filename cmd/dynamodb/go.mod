@@ -6,8 +6,8 @@ require (
 	github.com/aws/aws-sdk-go-v2/config v1.34.2
 	github.com/aws/aws-sdk-go-v2/service/dynamodb v1.76.3
 	github.com/aws/smithy-go v1.32.0
-	github.com/oncebox/oncebox v0.0.0-20270105085527-7fd3a4792c00
-	github.com/oncebox/oncebox/store/dynamodb v0.0.0-20270105085527-7fd3a4792c00
+	github.com/oncebox/oncebox v0.0.0-20270105134456-4ad3bb74b57f
+	github.com/oncebox/oncebox/store/dynamodb v0.0.0-20270105134456-4ad3bb74b57f
 	github.com/spf13/cobra v1.10.2
 )
 
@@ -40,7 +40,6 @@ require (
 	github.com/nats-io/nats.go v1.56.0 // indirect
 	github.com/nats-io/nkeys v0.4.17 // indirect
 	github.com/nats-io/nuid v1.0.1 // indirect
-	github.com/netresearch/go-cron v0.19.0 // indirect
 	github.com/oklog/ulid v1.3.1 // indirect
 	github.com/pierrec/lz4/v4 v4.2.0 // indirect
 	github.com/pkg/errors v0.9.1 // indirect

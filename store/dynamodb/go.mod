@@ -7,7 +7,7 @@ require (
 	github.com/aws/aws-sdk-go-v2 v1.51.2
 	github.com/aws/aws-sdk-go-v2/service/dynamodb v1.76.3
 	github.com/aws/smithy-go v1.32.0
-	github.com/oncebox/oncebox v0.0.0-20270105085527-7fd3a4792c00
+	github.com/oncebox/oncebox v0.0.0-20270105134456-4ad3bb74b57f
 	github.com/stretchr/testify v1.11.1
 )
 

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.1
-	github.com/oncebox/oncebox v0.0.0-20270105085527-7fd3a4792c00
+	github.com/oncebox/oncebox v0.0.0-20270105134456-4ad3bb74b57f
 	github.com/stretchr/testify v1.11.1
 	go.mongodb.org/mongo-driver/v2 v2.11.0
 )

@@ -3,7 +3,7 @@ module github.com/oncebox/oncebox/store/redis
 go 1.26.0
 
 require (
-	github.com/oncebox/oncebox v0.0.0-20270105085527-7fd3a4792c00
+	github.com/oncebox/oncebox v0.0.0-20270105134456-4ad3bb74b57f
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/stretchr/testify v1.12.1
 	golang.org/x/sync v0.22.0
