@@ -254,7 +254,6 @@ func TestDetails_NameWhatNeedsAttention(t *testing.T) {
 // deferringStore has a consumer whose deferred messages no process retries.
 type deferringStore struct {
 	*memory.Store
-	store.DeferralReader
 	unretried time.Duration
 }
 
