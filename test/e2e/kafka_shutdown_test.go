@@ -23,7 +23,7 @@ func isClosing(member *kafka.Subscriber) bool {
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
 	_, err := member.Subscribe(ended, "any")
-	return err != nil && err.Error() == "subscriber is closed"
+	return err != nil && err.Error() == "subscribe: subscriber is closed"
 }
 
 func TestKafka_CloseLetsTheHandlerFinishAndCommitsWhatItAcks(t *testing.T) {

@@ -25,7 +25,7 @@ func TestNATS_CloseLetsTheHandlerFinishAndAck(t *testing.T) {
 	end()
 	require.Eventually(t, func() bool { // Close has begun; a subscription that is over asks for nothing
 		_, err := subscriber.Subscribe(over, "ORDERS")
-		return err != nil && err.Error() == "subscriber is closed"
+		return err != nil && err.Error() == "subscribe: subscriber is closed"
 	}, patience, 5*time.Millisecond)
 	require.Empty(t, closed, "Close did not wait")
 	require.NoError(t, first.Context().Err(), "the handler was cancelled")
