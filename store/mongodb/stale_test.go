@@ -18,6 +18,9 @@ func TestVersions_OfAnEarlierReleaseAreShownAndReset(t *testing.T) {
 		require.NoError(t, db.Collection("oncebox_stale").Drop(ctx))
 		st, err := mongodb.New(db, mongodb.Config{})
 		require.NoError(t, err)
+		_, err = st.StaleEntities(ctx, store.StaleQuery{}, 10)
+		require.ErrorIs(t, err, store.ErrNoTables)
+		require.NoError(t, st.Prepare(ctx))
 		for entity := range byte(3) {
 			_, err := db.Collection("oncebox_versions").InsertOne(ctx, bson.M{"_id": [16]byte{1, entity}, "version": int64(9)})
 			require.NoError(t, err)
