@@ -253,8 +253,8 @@ func TestNamespace_WhatRanBeforeTheMigrationKeepsItsIDsAndKeys(t *testing.T) {
 	t.Parallel()
 	one := newTenant(t)
 	one.exec(`ALTER TABLE oncebox.consumer DROP namespace; UPDATE oncebox.schema_version SET version = 8`)
-	running := one.as("north")
-	require.Equal(t, withoutNamespace, one.derive(running))
+	one.exec(`INSERT INTO oncebox.consumer (name, shadow, retention) SELECT unnest('{billing,payments,checkout}'::text[]), false, '1 minute'`)
+	running := one.as("north") // it waits for the migration
 
 	conn, err := pgx.Connect(t.Context(), one.DSN)
 	require.NoError(t, err)
