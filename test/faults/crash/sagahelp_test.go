@@ -71,6 +71,11 @@ func (b *shop) help(profile provider.Profile) int {
 			require.NoError(b.t, runner.MarkDone(b.t.Context(), one.ID, "ada", "refunded by hand"))
 			continue
 		}
+		if partly.IsReason(one.Reason) { // a charge was declined with 200, and the reason advises this if no money has moved
+			require.Zero(b.t, b.fakes[profile.Name].Charges()[one.Key.ID+charged], one.Reason)
+			require.NoError(b.t, runner.TurnBack(b.t.Context(), one.ID, "ada", "the provider has no charge"))
+			continue
+		}
 		require.NoError(b.t, runner.Retry(b.t.Context(), one.ID, "ada", "the provider works again"))
 	}
 	return len(parked)
