@@ -61,16 +61,22 @@ func (b *bed) start(failpoint string) *child.Process {
 	return worker
 }
 
-// killed waits until the worker has died by SIGKILL.
+// killed waits until the worker has died by SIGKILL. A worker that still acks messages is on its way there, however slow its store is.
 func (b *bed) killed(worker *child.Process) {
 	b.t.Helper()
-	select {
-	case <-worker.Done():
-	case <-time.After(patience):
+	for acked := 0; ; {
+		select {
+		case <-worker.Done():
+			require.True(b.t, child.Killed(worker.Wait()), "the worker ended by %v", worker.Wait())
+			return
+		case <-time.After(patience):
+		}
 		done, total, err := b.broker.Progress(b.t.Context(), b.job.Topic)
-		b.t.Fatalf("the worker did not reach its failpoint; %d of %d messages are acked; %v", done, total, err)
+		if err != nil || done <= acked || done >= total {
+			b.t.Fatalf("the worker did not reach its failpoint; %d of %d messages are acked; %v", done, total, err)
+		}
+		acked = done
 	}
-	require.True(b.t, child.Killed(worker.Wait()), "the worker ended by %v", worker.Wait())
 }
 
 // drained waits until every message is acked.
