@@ -95,7 +95,7 @@ func (p *plan) script() string {
 		if len(groups[flags]) == 0 {
 			continue
 		}
-		script += fmt.Sprintf(`go test -json -vet=off -count=1 -timeout 40m -exec "'$0' %s" %s %s || status=1`+"\n", launchArgument, flags, strings.Join(groups[flags], " "))
+		script += fmt.Sprintf(`go test -json -vet=off -count=1 -timeout 80m -exec "'$0' %s" %s %s || status=1`+"\n", launchArgument, flags, strings.Join(groups[flags], " "))
 	}
 	return script + "exit $status"
 }
