@@ -55,6 +55,8 @@ func TestDifferential_WhatItHasFoundStaysMended(t *testing.T) {
 		"queue open-rows insert | database-sql | o1",
 		"queue open-rows insert | leased database-sql | o1",
 		"late-savepoint fail-until-mended | endpoint-fail | o1",
+		"interrupted-query fail-until-mended | endpoint | o3",
+		"interrupted-query fail-until-mended | endpoint database-sql | o3",
 		"context-value | service-command-leased tenant-inside | o1",
 	} {
 		var out bytes.Buffer

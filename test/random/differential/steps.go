@@ -80,8 +80,7 @@ var steps = []*step{
 	{part: part{name: "interrupted-query"}, weight: 1, rarely: true, erratic: true, run: func(ctx context.Context, t *turn) error {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
 		defer cancel()
-		_ = t.exec(ctx, `SELECT pg_sleep(0.1)`)
-		return nil
+		return t.ignore(t.exec(ctx, `SELECT pg_sleep(0.1)`))
 	}},
 	{part: part{name: "open-rows"}, weight: 1, rarely: true, erratic: true, run: func(ctx context.Context, t *turn) error {
 		rows, err := t.query(ctx, `SELECT generate_series(1, 3)`)
