@@ -238,10 +238,11 @@ const (
 var (
 	// alone kill by the clock, which is more work the longer it takes, or wait for MongoDB, which yields its core after each
 	// command. Beside other tests, they take two or three times as long in full. The examples of the last release would also
-	// share a table of DynamoDB with ours, and a function on Lambda has half a second of real time to store a letter.
+	// share a table of DynamoDB with ours, and a function on Lambda has half a second of real time to store a letter. The
+	// world on real servers waits for one answer at a time.
 	alone = []string{
 		"store/mongodb", "test/faults/crash", "test/faults/cluster", "test/random/order", "examples/orders", "test/compat/oldest", "test/compat/programs",
-		"test/service/lambda",
+		"test/service/lambda", "test/random/world",
 	}
 	// slowest start first, so that no core is idle at the end.
 	slowest = []string{
