@@ -242,7 +242,7 @@ var (
 	// world on real servers waits for one answer at a time.
 	alone = []string{
 		"store/mongodb", "test/faults/crash", "test/faults/cluster", "test/random/order", "examples/orders", "test/compat/oldest", "test/compat/programs",
-		"test/service/lambda", "test/random/world",
+		"test/service/lambda", "test/random/world", "test/random/differential/mongodb",
 	}
 	// slowest start first, so that no core is idle at the end.
 	slowest = []string{
