@@ -29,6 +29,7 @@ func TestJetStream_AQuietBucketIsSearchedOnlyForMessagesThatTheServerMayHaveForg
 	require.NoError(t, b.publish(out("BUSY"+b.name+".a", "", 3))[0])
 	require.Less(t, b.js.Conn().Stats().InMsgs-before, uint64(others))
 
+	b.connect(url) // a sink that has just taken over may send only during the first half of a window, which is too brief here
 	stream := b.stream(b.name, func(c *jetstream.StreamConfig) { c.Duplicates = brief })
 	require.NoError(t, b.publish(out(b.name+".a", "", 1))[0])
 	mark, unsaved := b.to.Mark(0), out(b.name+".a", "", 2)
