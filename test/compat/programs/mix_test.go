@@ -74,9 +74,11 @@ func (m mix) runGo(t *testing.T, args ...string) (string, error) {
 	command := exec.CommandContext(t.Context(), "go", args...)
 	command.Dir = m.folder
 	command.Env = append(command.Environ(), "GOWORK="+filepath.Join(m.folder, "go.work"), "GOFLAGS="+os.Getenv("GOFLAGS")+" -trimpath -buildvcs=false -ldflags=-s")
-	said, err := command.CombinedOutput()
+	var complaints strings.Builder // with an empty module cache, also the names of downloads
+	command.Stderr = &complaints
+	said, err := command.Output()
 	if err != nil {
-		return "", fmt.Errorf("go %s: %w\n%s", args[0], err, said)
+		return "", fmt.Errorf("go %s: %w\n%s%s", args[0], err, said, &complaints)
 	}
 	return string(said), nil
 }
