@@ -1,6 +1,6 @@
 module github.com/oncebox/oncebox/tools
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	github.com/go-gremlins/gremlins/cmd/gremlins
@@ -30,7 +30,7 @@ require (
 	github.com/spf13/viper v1.21.0 // indirect
 	github.com/subosito/gotenv v1.6.0 // indirect
 	go.yaml.in/yaml/v3 v3.0.4 // indirect
-	golang.org/x/perf v0.0.0-20260908200009-22c9c6c9d4da // indirect
+	golang.org/x/perf v0.0.0-20260929162123-406019bb8b68 // indirect
 	golang.org/x/sys v0.48.0 // indirect
 	golang.org/x/text v0.42.0 // indirect
 	golang.org/x/tools v0.51.0 // indirect

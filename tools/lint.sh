@@ -6,7 +6,7 @@
 set -euo pipefail
 release=$1
 shift
-version=2.12.2
+version=2.16.0
 home=${XDG_CACHE_HOME:-$HOME/.cache}/oncebox/golangci-lint-$version
 linter=$home/bin/golangci-lint
 if [ ! -x "$linter" ]; then

@@ -1,6 +1,6 @@
 module github.com/oncebox/oncebox/cmd/dynamodb
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/aws/aws-sdk-go-v2/config v1.34.2

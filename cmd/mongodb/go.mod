@@ -1,6 +1,6 @@
 module github.com/oncebox/oncebox/cmd/mongodb
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/oncebox/oncebox v0.0.0-20270105134456-4ad3bb74b57f

@@ -121,7 +121,6 @@ var layers = []*layer{
 		name: "examples", servers: allServers, programs: append([]programs.Program{programs.MongoDB, programs.Git}, forBrokers...),
 		packages: "examples/... test/compat/programs",
 	},
-	{name: "oldest", servers: allBrokers + " sqs", programs: forBrokers, packages: "test/compat/oldest"},
 	{name: "release", programs: []programs.Program{programs.Git}, packages: "test/compat/release"},
 	repo,
 	tools,
@@ -170,7 +169,6 @@ var writtenFor = map[string]map[string]string{
 	"internal/triage":               {"test/operations/monitoring": "Test", "test/operations/session": "Test", "cmd/oncebox": "Test"},
 	"internal/repair/...":           {"cmd/oncebox": "Test", "console": "Test", "test/operations/console": "Test", "test/random/world": "TestWorld_"},
 	"cmd/internal/...":              {"cmd/oncebox": "Test"},
-	"go.mod":                        {"test/compat/oldest": "Test"},
 	"tools/release.sh tools/pin.sh": {"test/compat/release": "Test"},
 	"docs/...":                      {"test/operations/monitoring": "TestRunbook_", "cmd/internal/design/chapters": "TestWrite_BriefLinks"},
 }
@@ -214,7 +212,7 @@ var shortForms = map[string]string{
 
 	// These wait for a change of their own, of their subject, or of what they read. `make vet` compiles them.
 	"test/env": "", "test/kit/browser": "", "test/faults/cluster": "", "test/faults/surroundings": "", "test/operations/session": "",
-	"test/compat/layouts": "", "test/compat/oldest": "", "test/compat/programs": "", "test/compat/release": "",
+	"test/compat/layouts": "", "test/compat/programs": "", "test/compat/release": "",
 	"examples/dynamodb": "", "test/random/streams": "",
 	"test/measure/bench": "", "test/measure/sinks": "", "test/measure/console": "", "test/measure/growth": "", "test/measure/sweep": "",
 	"test/measure/stores": "", "test/measure/peers/consume": "", "test/measure/peers/flow": "", "test/measure/peers/relay": "",
@@ -241,7 +239,7 @@ var (
 	// share a table of DynamoDB with ours, and a function on Lambda has half a second of real time to store a letter. The
 	// world on real servers waits for one answer at a time.
 	alone = []string{
-		"store/mongodb", "test/faults/crash", "test/faults/cluster", "test/random/order", "examples/orders", "test/compat/oldest", "test/compat/programs",
+		"store/mongodb", "test/faults/crash", "test/faults/cluster", "test/random/order", "examples/orders", "test/compat/programs",
 		"test/service/lambda", "test/random/world", "test/random/differential/mongodb",
 	}
 	// slowest start first, so that no core is idle at the end.

@@ -53,17 +53,17 @@ func TestDependencies_TheFirstProgramLinksNoMore(t *testing.T) {
 	require.LessOrEqual(t, ours, linkedPackages)
 }
 
-func TestDependencies_ThePageHasTheOldestVersionsAndThoseOfTheWorkspace(t *testing.T) {
+func TestDependencies_ThePageHasTheVersionsThatAreRequiredAndTested(t *testing.T) {
 	t.Parallel()
 	var library struct {
 		Require []struct{ Path, Version string }
 	}
 	require.NoError(t, json.Unmarshal([]byte(goSays(t, "off", "mod", "edit", "-json")), &library))
-	rows := regexp.MustCompile("(?m)^\\| `(\\S+)` \\| (v\\S+) \\| (v\\S+) \\|").FindAllStringSubmatch(textsOf(t, ".md")[dependencies], -1)
+	rows := regexp.MustCompile("(?m)^\\| `(\\S+)` \\| (v\\S+) \\|").FindAllStringSubmatch(textsOf(t, ".md")[dependencies], -1)
 	require.NotEmpty(t, rows)
 	for _, row := range rows {
 		require.Contains(t, library.Require, struct{ Path, Version string }{row[1], row[2]})
-		require.Equal(t, row[1]+" "+row[3]+"\n", goSays(t, "", "list", "-m", row[1]))
+		require.Equal(t, row[1]+" "+row[2]+"\n", goSays(t, "", "list", "-m", row[1]))
 	}
 }
 

@@ -4,7 +4,7 @@
 #
 # The image contains only the command:
 #
-#	FROM golang:1.26 AS build
+#	FROM golang:1.27 AS build
 #	RUN CGO_ENABLED=0 go install github.com/oncebox/oncebox/cmd/oncebox@latest
 #	FROM gcr.io/distroless/static:nonroot
 #	COPY --from=build /go/bin/oncebox /oncebox

@@ -1,5 +1,3 @@
-//go:build go1.27
-
 package joined
 
 import (
@@ -12,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// From Go 1.27 on, a driver sees the destinations of Scan, and pgx fills slices, maps and structs. These rows have only the values
+// A driver sees the destinations of Scan, and pgx fills slices, maps and structs. These rows have only the values
 // that it gives for an any, so they decode such a value's text as pgx would.
 
 var _, _ driver.RowsColumnScanner = (*streamed)(nil), (*buffered)(nil)
