@@ -1,26 +1,25 @@
 package httpguard
 
 import (
+	"context"
 	"net/http"
 	"strings"
 	"time"
 )
 
 // call runs next with inner, a copy of r. What next leaves in the copy goes back to r, where middleware looks for the
-// route, and the server for temporary files to remove.
+// route. Temporary files are removed when the request ends.
 func call(next http.Handler, w http.ResponseWriter, inner, r *http.Request) {
-	returned := false
 	defer func() {
 		copyRoute(r, inner)
 		if r.Form == nil && inner.Form != nil || r.MultipartForm != inner.MultipartForm {
 			r.Form, r.PostForm, r.MultipartForm = inner.Form, inner.PostForm, inner.MultipartForm
 		}
-		if !returned {
-			removeUploads(r)
+		if form := r.MultipartForm; form != nil { // no server removes them after a panic, behind chi, or over HTTP/2
+			context.AfterFunc(r.Context(), func() { _ = form.RemoveAll() })
 		}
 	}()
 	next.ServeHTTP(w, inner)
-	returned = true
 }
 
 // copyRoute copies the pattern that a router has matched, and the values of its wildcards.
@@ -49,7 +48,7 @@ func cut(w http.ResponseWriter) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Unix(1, 0)) // a writer that hides it leaves only the panic
 }
 
-// removeUploads removes a form's temporary files, which the server of HTTP/1 leaves behind after a panic.
+// removeUploads removes a form's temporary files.
 func removeUploads(r *http.Request) {
 	if r.MultipartForm != nil {
 		_ = r.MultipartForm.RemoveAll() // as the server does

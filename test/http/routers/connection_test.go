@@ -55,10 +55,6 @@ func TestGuard_TemporaryFilesAreRemoved(t *testing.T) {
 			})
 			name := strings.TrimSpace(s.send(upload(s)).Notes[0])
 			require.NotEmpty(t, name)
-			if strings.Contains(t.Name(), "/chi_") && !panics {
-				require.NoError(t, os.Remove(name), "chi hides the form from the server, also without the guard")
-				return
-			}
 			require.Eventually(t, func() bool {
 				_, err := os.Stat(name)
 				return errors.Is(err, os.ErrNotExist)
