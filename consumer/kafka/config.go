@@ -169,8 +169,10 @@ func balancers() []kgo.GroupBalancer {
 
 // options returns the client options for one topic and the partitions of team.
 func (c Config) options(topic string, team *team) []kgo.Opt {
-	// Config.Options may override these three.
-	preset := []kgo.Opt{kgo.FetchMaxWait(fetchWait), kgo.Balancers(balancers()...), kgo.WithLogger(clientLog{team.log})}
+	// Config.Options may override these four.
+	preset := []kgo.Opt{
+		kgo.FetchMaxWait(fetchWait), kgo.Balancers(balancers()...), kgo.WithLogger(clientLog{team.log}), kgo.AdjustFetchOffsetsFn(team.pastEnd.startAtOldest),
+	}
 	return slices.Concat(preset, c.Options, []kgo.Opt{
 		kgo.SeedBrokers(c.Brokers...),
 		kgo.ConsumerGroup(c.Group),

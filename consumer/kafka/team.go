@@ -36,6 +36,7 @@ type team struct {
 	log     *subscription.Log
 	lanes   *subscription.Lanes[inLane] // nil without Concurrency
 	owners  lastOwners
+	pastEnd pastEnd
 	atGap   func(context.Context) bool // see feedback.Subscription
 	running sync.WaitGroup             // has an entry for each worker, and for each goroutine of run
 
@@ -252,12 +253,12 @@ func (t *team) leaving(partitions map[string][]int32) map[int32]*worker {
 }
 
 // assigned gets the offsets of new partitions. The first member of a new group takes them over from nobody.
-func (t *team) assigned(_ context.Context, client *kgo.Client, offsets *kmsg.OffsetFetchResponse) error {
+func (t *team) assigned(ctx context.Context, client *kgo.Client, offsets *kmsg.OffsetFetchResponse) error {
 	taken := t.owners.fetched(offsets)
 	if _, generation := client.GroupMetadata(); len(taken) > 0 && generation > 1 {
 		t.log.Info("Partitions are taken over", watermill.LogFields{"partitions": slices.Sorted(slices.Values(taken))})
 	}
-	return nil
+	return t.pastEnd.find(ctx, client, t.topic, offsets)
 }
 
 // revoked is called while the group waits. Messages in flight get RevokeTimeout to finish.
