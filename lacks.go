@@ -87,6 +87,9 @@ func (w *wired) unmet(st *roles.Store) error {
 	d := set.Defer
 	switch asked := d.OnDead == consumer.HoldKey || d.After != 0 || d.Limit != 0 || d.Concurrency != 0 || d.PollEvery != 0; {
 	case !asked || w.mayDefer:
+	case w.statesOrder && d.OnDead == consumer.HoldKey:
+		wrong = append(wrong, errors.New("Defer: it has an order, and neither a function nor a store without deferral can hold messages behind a dead letter, "+
+			`so a redrive would put an old state over a new one: tag a field once:"version", or accept that by setting Defer.OnDead to consumer.ContinueKey`))
 	case st.Deferring != nil:
 		wrong = append(wrong, errors.New("Defer: a function leaves failed messages with the broker, since nothing runs between its calls"))
 	default:

@@ -258,7 +258,7 @@ func (r *run) forwardRedriven(ctx context.Context) error {
 	err = mistake.Within("database", err)
 	for _, one := range r.wired {
 		if slices.ContainsFunc(all, func(of store.Deferrals) bool { return of.Consumer == one.name && of.Messages > 0 }) {
-			of := store.Retrier{Consumer: store.Consumer{Name: one.name, Retention: one.settings.Retention}, Topic: one.topic}
+			of := store.Retrier{Consumer: store.Consumer{Name: one.name, Retention: one.retention()}, Topic: one.topic}
 			err = errors.Join(err, mistake.Within(mistake.Consumer(one.name), mistake.Within("publish redriven letters", r.forward(ctx, st.Deferring, of))))
 		}
 	}

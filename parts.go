@@ -3,7 +3,6 @@ package oncebox
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"net/http"
@@ -41,7 +40,6 @@ func AddJob[Tx any](s *Service[Tx], config jobs.Config, run func(ctx context.Con
 		})
 		return
 	}
-	s.add(func() error { s.levels[config.Name] = sql.LevelDefault; return nil })
 	config.Transactional, config.Do = true, func(ctx context.Context, at time.Time) error {
 		return s.inTx(ctx, func(tx Tx) error { return run(ctx, tx, at) })
 	}
@@ -100,9 +98,6 @@ func (s *Service[Tx]) addGuard(what string, open func(consumer.LeasedStore, http
 		config.Logger, config.Tracer = cmp.Or(config.Logger, s.config.Logger), cmp.Or(config.Tracer, s.config.Tracer)
 		config.OnEvent, config.OnAnswer = both(s.monitor.ofConsumer(config.Name), config.OnEvent), both(s.monitor.request, config.OnAnswer)
 		s.others = append(s.others, part{config.Name, "http"})
-		if what == "endpoint" {
-			s.levels[config.Name] = config.Isolation
-		}
 		guard, err := open(s.db.store, config)
 		if err = reasons(err); missing {
 			err = errors.Join(err, errors.New("its handler is nil"))

@@ -121,7 +121,6 @@ func (s scope) encode(ctx context.Context, topic string, value any, edits []func
 	if err != nil {
 		return encoded, err
 	}
-	encoded.LockKey = encoded.LockKey || s.locksOrder && encoded.Key != "" && s.of.types.HasOrder(value)
 	for _, edit := range edits {
 		edit(&encoded)
 	}

@@ -203,7 +203,7 @@ func (c *core) deliverEvent(ctx context.Context, from handle.Source, event refle
 // claimAlso is [handle.Links].Claim.
 func (c *core) claimAlso(ctx context.Context, key dedup.Key) (first bool, err error) {
 	inside, _ := ctx.Value(scopeKey{}).(scope)
-	claim := store.Claim{Consumer: store.Consumer{Name: inside.by.name, Retention: inside.by.settings.Retention}, Scope: key.Scope}
+	claim := store.Claim{Consumer: store.Consumer{Name: inside.by.name, Retention: inside.by.retention()}, Scope: key.Scope}
 	if claim.ID, err = dedup.NewClaimID(inside.by.name, key); err != nil {
 		return false, err
 	}

@@ -136,6 +136,7 @@ func TestSearch_DoesNotCallAStaleMessageHandled(t *testing.T) {
 		m := simulate(t)
 		s := m.billing()
 		oncebox.Handle(s, "billing", "orders", ignoring[changed])
+		s.Configure(func(c *oncebox.Settings) { c.Unordered = true })
 		m.sendRaw("orders", "changed", `{"id":"new","account":"a","version":2}`, `{"id":"17","account":"a","version":1}`)
 		m.sendRaw("orders", "ordered", `{"order":"17","cents":5}`)
 		m.during(s, func() {

@@ -3,7 +3,6 @@ package oncebox
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"errors"
 	"log/slog"
 	"sync"
@@ -34,6 +33,9 @@ type Config struct {
 	// Broker delivers the messages of handlers, and takes those of the outbox; see package broker. Required, unless the
 	// service has no handlers and no relay: NoRelay is set, or its store has no outbox.
 	Broker broker.Broker
+	// BrokerName tells the services of a database that their brokers are one, although they reach it under different hosts. Give all of
+	// them the same name before an address changes. Defaults to none: NATS or RabbitMQ under another host is another broker, and is refused.
+	BrokerName string
 	// Migrate creates or upgrades the tables of oncebox at the start. That takes a role that may, and a connection
 	// without a pooler in transaction mode. Otherwise Run names the command if the tables are missing or too old.
 	Migrate bool
@@ -103,7 +105,6 @@ type core struct {
 	hooks     *hooks   // nil without processors of package cqrs, whose consumers are not known in advance
 	performs  []string // the names of performers
 	others    []part
-	levels    map[string]sql.IsolationLevel // of the endpoints and jobs that have a transaction
 	sagas     []saga.Runnable
 	sagaFacts []sagaFacts // one for each of sagas
 	wrongSaga bool        // one is missing from sagas
@@ -118,7 +119,6 @@ func New[Tx any](db Database[Tx], config Config) *Service[Tx] {
 	s.asFunction = ondemand.HandleOf(s.becomeFunction)
 	s.forTests = rehearsal.HandleOf(s.takeApart, s.consumerNamed)
 	config.Logger = logs.Or(config.Logger)
-	s.levels = make(map[string]sql.IsolationLevel)
 	s.config, s.runner, s.firsts = config, sync.OnceValues(s.newRunner), make(chan struct{}, 1)
 	err := errors.New("missing; use Postgres, Pool, SQL or On")
 	if db.open != nil {

@@ -52,7 +52,6 @@ var headings = map[triage.Kind]heading{
 	triage.JobHanging:      {"A job hangs", "jobs", seeJobs},
 	triage.JobRetrying:     {"A job keeps being retried", "jobs", seeJobs},
 	triage.JobFailed:       {"A job has failed", "jobs", seeJobs},
-	triage.SplitOutbox:     {Title: "Relays publish to different places"},
 	triage.NoRelay:         {"No relay is alive", "outbox", "See what waits"},
 	triage.SlowOutbox:      {"The outbox is slow", "outbox", "See what waits"},
 	triage.BlockedMessages: {"Outbox messages are blocked", "outbox", "See what blocks the outbox"},

@@ -48,9 +48,12 @@ type typedShop struct {
 	leased      bool
 	fingerprint consumer.FingerprintFunc
 
-	guard   sync.Mutex
-	log     bytes.Buffer
-	ran     []string
+	guard sync.Mutex
+	log   bytes.Buffer
+	ran   []string
+	// blind sets NoFingerprint, and beside is the setting Beside.
+	blind   bool
+	beside  []string
 	inboxes map[string]chan *message.Message // by the name of the router's handler
 }
 
@@ -113,7 +116,7 @@ func (s *typedShop) onPaid(ctx context.Context, e *paid) error {
 // process returns the consumer of a process that has just started.
 func (s *typedShop) process(name string) hooks {
 	config := consumer.Config{
-		Name: name, Key: consumer.JSONFields("order_id"), Fingerprint: s.fingerprint,
+		Name: name, Key: consumer.JSONFields("order_id"), Fingerprint: s.fingerprint, NoFingerprint: s.blind && s.fingerprint == nil, Beside: s.beside,
 		NackDelay: -1, BusyHold: -1, Logger: slog.New(slog.NewTextHandler(s, nil)),
 	}
 	if s.leased {
@@ -224,6 +227,7 @@ func (s *typedShop) keptOtherType() {
 
 func TestCQRS_MiddlewareAroundAProcessorLosesNothingAndNamesTheHooks(t *testing.T) {
 	eachConsumer(t, func(t *testing.T, s *typedShop) {
+		s.beside = []string{"events", "commands", "group"}
 		for name, add := range map[string]func(*message.Router){
 			"events":   func(router *message.Router) { s.events(router, nil, cqrs.NewEventHandler("h", s.onPaid)) },
 			"commands": func(router *message.Router) { s.commands(router, nil, cqrs.NewCommandHandler("h", s.onPaid)) },
@@ -323,7 +327,7 @@ func TestCQRS_AGroupSaysThatATypeMayHaveBeenRenamed(t *testing.T) {
 func TestCQRS_MiddlewareSaysThatANamelessDuplicateMayBeOfAnotherType(t *testing.T) {
 	t.Parallel()
 	for _, leased := range []bool{false, true} {
-		s := &typedShop{shop: openShop(t), leased: leased}
+		s := &typedShop{shop: openShop(t), leased: leased, blind: true}
 		stop := s.run(func(router *message.Router) {
 			router.AddMiddleware(s.process("shop").Middleware)
 			s.events(router, nil, cqrs.NewEventHandler("h", s.onPaid))
@@ -454,6 +458,7 @@ func TestCQRS_TheSecondHandlerOfAGroupForOneEventIsRefused(t *testing.T) {
 		require.Empty(t, s.letters())
 
 		// As it says. The duplicator runs the whole group twice for each message.
+		s.beside = []string{"shop"} // each has a store of its own
 		billing, shipping := s.process("shop"), s.process("shipping")
 		defer s.run(func(router *message.Router) {
 			router.AddMiddleware(middleware.Duplicator)
@@ -538,7 +543,7 @@ func TestCQRS_ClaimsWithoutATypeStillMatch(t *testing.T) {
 
 func TestCQRS_WhatIsStoredForATypeNeverChanges(t *testing.T) {
 	t.Parallel()
-	s := &typedShop{shop: openShop(t)}
+	s := &typedShop{shop: openShop(t), blind: true}
 	stop := s.readModel()
 	s.acks("h", placed{"o1", 100}, paid{"o1", 100})
 	stop()
@@ -566,7 +571,7 @@ func TestCQRS_WhatIsStoredForATypeNeverChanges(t *testing.T) {
 
 func TestCQRS_ATypeIsNotReportedAsAFingerprint(t *testing.T) {
 	t.Parallel()
-	s := &typedShop{shop: openShop(t)}
+	s := &typedShop{shop: openShop(t), blind: true}
 	defer s.readModel()()
 	s.acks("h", placed{"o1", 100})
 	require.False(t, s.onlyReport(t).Settings.Fingerprint)

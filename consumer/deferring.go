@@ -39,11 +39,13 @@ type DeferConfig struct {
 	// After is the longest delay for which a failed message stays with its subscriber. One whose next attempt is further
 	// away is deferred. Defaults to 0: the first failure defers it.
 	After time.Duration
-	// OnDead says what a dead letter means for the later messages of its ordering key. Defaults to ContinueKey.
+	// OnDead says what a dead letter means for the later messages of its ordering key. Defaults to HoldKey if the program
+	// states an order, as by OrderingKey, and otherwise to ContinueKey.
 	OnDead DeadPolicy
 	// OrderingKey returns the ordering key of a message, or "" for none, if its subscriber has no lanes. The rules of
 	// [Keyer] apply to it. Required unless the subscriber is one of oncebox's, and not wrapped. There it defaults to the
 	// record's key on Kafka, to the outbox's on a Postgres stream, to the group on a FIFO queue of SQS, and otherwise to none.
+	// A message for which that default finds no key is not deferred, since any later one would pass it.
 	OrderingKey func(*message.Message) string
 	// Limit is how many deferred messages the consumer may have; several processes can exceed it by what they defer in
 	// five polls. Beyond it, messages are nacked as without deferral. Defaults to 100,000.
@@ -60,7 +62,7 @@ type DeferConfig struct {
 // DeadPolicy selects what happens to an ordering key when one of its messages becomes a dead letter.
 type DeadPolicy string
 
-// The policies. The zero DeadPolicy means ContinueKey.
+// The policies.
 const (
 	// ContinueKey lets the later messages pass the letter.
 	ContinueKey DeadPolicy = "continue"
@@ -70,6 +72,9 @@ const (
 )
 
 func (c DeferConfig) withDefaults() DeferConfig {
+	if c.OrderingKey != nil && c.OnDead == "" {
+		c.OnDead = HoldKey
+	}
 	c.OnDead, c.Limit = cmp.Or(c.OnDead, ContinueKey), cmp.Or(c.Limit, defaultDeferLimit)
 	c.Concurrency, c.PollEvery = cmp.Or(c.Concurrency, defaults.DeferConcurrency), cmp.Or(c.PollEvery, defaultDeferPoll)
 	return c
@@ -165,7 +170,7 @@ func (s *deferring) Subscribe(ctx context.Context, topic string) (<-chan *messag
 	stopping, stop := context.WithCancel(ctx)
 	d.engine = s.of.shared.NewDeferral(ctx, engine.DeferralConfig{
 		Topic: topic, After: s.config.After, PollEvery: s.config.PollEvery, Limit: s.config.Limit, Concurrency: s.config.Concurrency,
-		HoldKey: s.config.OnDead == HoldKey, LogFailure: failuresTo(s.config.Logger),
+		HoldKey: s.config.OnDead == HoldKey, KeylessInOrder: s.config.OrderingKey == nil, LogFailure: failuresTo(s.config.Logger),
 		Deliver: func(due store.Due) retrier.Answer { return d.redeliver(ctx, stopping, due) },
 	})
 	told := feedback.SubscriptionOf(ctx)

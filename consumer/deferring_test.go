@@ -109,7 +109,7 @@ func eachLedger(t *testing.T, test func(t *testing.T, l *ledger)) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				l := &ledger{t: t, leased: leased, store: memory.New(), from: &partition{sent: make(chan string, 10_000)}, fails: make(map[string]error)}
-				l.defers.OrderingKey = letterKey
+				l.defers.OrderingKey, l.defers.OnDead = letterKey, consumer.ContinueKey
 				l.config = consumer.Config{Name: "books", Key: consumer.MessageUUID(), Logger: slog.New(slog.DiscardHandler), OnEvent: l.note}
 				test(t, l)
 			})
@@ -393,6 +393,7 @@ func TestDefer_ARetryPassesOuterMiddlewareAsItFirstDid(t *testing.T) {
 
 func TestDefer_AKeyThatHasChangedMakesADeadLetterInsteadOfASecondIntent(t *testing.T) {
 	eachLedger(t, func(t *testing.T, l *ledger) {
+		l.config.Key = consumer.KeyFunc(l.config.Key.Key) // only a change inside a function is not refused
 		l.fail("a1", errNoAccount)
 		stop := l.start()
 		l.send("a1")

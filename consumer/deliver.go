@@ -80,7 +80,7 @@ func (c *core) deliver(ctx context.Context, d Delivery, handle func(context.Cont
 		return nil, own
 	}))
 	for ctx.Err() == nil {
-		c.meet(ctx, d.Topic)
+		c.warnOfChanges(ctx, d.Topic)
 		msg := original.Copy()
 		msg.SetContext(ctx)
 		delay, said := WithNackDelay(msg), arrive(msg)

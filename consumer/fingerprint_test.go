@@ -17,7 +17,7 @@ func TestMiddleware_AKeyThatIsUsedForSomethingElseIsNeverDropped(t *testing.T) {
 	s := openShop(t)
 	same, err := consumer.JSONFingerprint(dedup.Schema{Action: "bill", Fields: []dedup.Field{{Name: "customer"}, {Name: "amount"}}})
 	require.NoError(t, err)
-	before := s.consumer(nil) // whose claims have no fingerprint
+	before := s.consumer(func(config *consumer.Config) { config.NoFingerprint = true }) // whose claims have no fingerprint
 	billing := s.consumer(func(config *consumer.Config) { config.Fingerprint = same })
 	stop := s.run(func(router *message.Router) {
 		router.AddConsumerHandler("billing", "placed", s.subscribe(), s.write).AddMiddleware(billing.Middleware)

@@ -22,6 +22,7 @@ import (
 
 // till is a store of payments, and what all processes on it have done.
 type till struct {
+	blind bool // its consumers have NoFingerprint
 	t     *testing.T
 	store *memory.Store
 	typed bool // its messages have a type
@@ -66,7 +67,7 @@ func (at *till) process(fingerprint consumer.FingerprintFunc) *consumer.Leased {
 	}
 	paying, err := consumer.NewLeased(at.store, consumer.LeasedConfig{Recovery: recovery, Config: consumer.Config{
 		NackDelay: -1, BusyHold: -1,
-		Name: "paying", Key: consumer.Metadata("order_id"), Fingerprint: fingerprint, Logger: slog.New(slog.NewTextHandler(at, nil)),
+		Name: "paying", Key: consumer.Metadata("order_id"), Fingerprint: fingerprint, NoFingerprint: at.blind && fingerprint == nil, Logger: slog.New(slog.NewTextHandler(at, nil)),
 	}})
 	require.NoError(at.t, err)
 	return paying
@@ -220,6 +221,7 @@ func TestLeased_OneFunctionForSeveralTopicsHandlesEachIntentOnce(t *testing.T) {
 
 func TestLeased_ClaimThatNamesItsHandlerMatchesALaterFingerprint(t *testing.T) {
 	tills(t, func(t *testing.T, at *till) {
+		at.blind = true
 		at.serve("card", at.process(nil).Middleware(at.pay))("1")
 		several := at.process(nil)
 		at.serve("bank", several.Middleware(at.pay))
@@ -237,7 +239,7 @@ func TestLeased_ClaimThatNamesItsHandlerMatchesALaterFingerprint(t *testing.T) {
 // The releases compare fingerprints as dedup.Decide does. They store none, or with several handlers that of ofHandler.
 func TestLeased_OnSeveralHandlersAgreesWithEarlierReleases(t *testing.T) {
 	t.Parallel()
-	at := &till{t: t, store: memory.New()}
+	at := &till{t: t, store: memory.New(), blind: true}
 	require.NoError(t, at.do("1", dedup.Fingerprint{}))
 	require.NoError(t, at.do("2", ofHandler(t, "card")))
 	paying := at.process(nil)

@@ -79,11 +79,7 @@ func (in *incoming) deferThrough(d *deferral) {
 
 // inputOf returns an input with what a router and a subscriber have put into ctx. of is nil for a call, which may be made in a handler.
 func inputOf(ctx context.Context, of *engine.Message, run engine.Run) engine.Input {
-	in := engine.Input{Run: run, Message: of, Publishes: message.PublishTopicFromCtx(ctx) != "", Horizon: horizon.Of(ctx)}
-	if in.Horizon > 0 && feedback.SubscriptionOf(ctx).InService {
-		in.Horizon = 0
-	}
-	return in
+	return engine.Input{Run: run, Message: of, Publishes: message.PublishTopicFromCtx(ctx) != "", Horizon: horizon.Of(ctx)}
 }
 
 // deliver hands the message to the engine. A nil error acks it.
@@ -140,9 +136,9 @@ func (in *incoming) Identify(ctx context.Context, id *engine.Identity) error {
 		defer in.msg.SetContext(in.msg.Context())
 		in.msg.SetContext(in.arrival.inside(ctx))
 	}
-	if original := headers.AsOriginal(in.msg.Metadata, in.msg.UUID, in.of.config.Name); original != nil {
-		defer func(own message.Metadata) { in.msg.Metadata = own }(in.msg.Metadata)
-		in.msg.Metadata = original
+	if metadata, uuid := headers.AsOriginal(in.msg.Metadata, in.msg.UUID, in.of.config.Name); metadata != nil {
+		defer func(metadata message.Metadata, uuid string) { in.msg.Metadata, in.msg.UUID = metadata, uuid }(in.msg.Metadata, in.msg.UUID)
+		in.msg.Metadata, in.msg.UUID = metadata, uuid
 	}
 	err := in.of.identify(in.msg, id)
 	id.Hook, id.Type = in.told.hook, cmp.Or(in.told.name, id.Type)

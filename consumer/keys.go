@@ -283,7 +283,7 @@ func InScope(scope, key Keyer) Keyer {
 
 // WithTime adds a stable time to key. at must return the same time for every message of an intent, such as an event's
 // creation time, and never the time of sending or arrival. Claims are then stored in time order, which is cheaper,
-// and expire a day at a time. Config.Retention is limited to 31 days. An error from at dead-letters the message.
+// and expire a day at a time. Config.Retention is limited to 31 days, so it or Horizon must be set. An error from at dead-letters the message.
 func WithTime(key Keyer, at func(msg *message.Message) (time.Time, error)) Keyer {
 	fault := faultOf(key)
 	if at == nil {

@@ -188,7 +188,7 @@ func TestNew_EachWrongFieldIsNamed(t *testing.T) {
 		"Mode: ":                       func(c *consumer.Config) { c.Mode = "perhaps" },
 		"Retention: -1s":               func(c *consumer.Config) { c.Retention = -time.Second },
 		"Horizon: -1s":                 func(c *consumer.Config) { c.Horizon = -time.Second },
-		"does not exceed Horizon 720h": func(c *consumer.Config) { c.Horizon = 30 * 24 * time.Hour },
+		"does not exceed Horizon 720h": func(c *consumer.Config) { c.Horizon, c.Retention = 30*24*time.Hour, consumer.DefaultRetention },
 		"HandlerTimeout: -1s":          func(c *consumer.Config) { c.HandlerTimeout = -time.Second },
 		"MaxAttempts: -1":              func(c *consumer.Config) { c.MaxAttempts = -1 },
 		"Concurrency: -1":              func(c *consumer.Config) { c.Concurrency = -1 },

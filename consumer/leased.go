@@ -194,6 +194,9 @@ func (l *Leased) wrap(at *routercheck.Place, told dispatch, next message.Handler
 		if ended, err := l.checkWiring(msg, arrivalOf(msg), false); ended {
 			return nil, err
 		}
+		if refused, err := l.refuseChanges(msg, arrivalOf(msg), told); refused {
+			return nil, err
+		}
 		in := l.newIncoming(msg, told)
 		in.Recipient = function.recipientOf(in)
 		err = in.deliver(l.engine.Handle, func(ctx context.Context, _ store.Tracking) (_ store.Answer, err error) {

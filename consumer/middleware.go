@@ -70,6 +70,9 @@ func (c *Consumer) receive(msg *message.Message, at *routercheck.Place, told dis
 	if ended, err := c.checkWiring(msg, from, true); ended {
 		return nil, err
 	}
+	if refused, err := c.refuseChanges(msg, from, told); refused {
+		return nil, err
+	}
 	if refused, err := c.refuseSeveralHandlers(msg, at); refused {
 		return nil, err
 	}

@@ -53,30 +53,30 @@ func TestObserved_AMessageDoesNotRunAgainAfterTheSwitch(t *testing.T) {
 			require.True(t, runs(enforcing, "failed", time.Hour))
 			require.True(t, runs(enforcing, "waited", time.Hour))
 			time.Sleep(time.Hour)
-			require.True(t, runs(enforcing, "handled", 0), "the key may mean something else by now")
+			require.False(t, runs(enforcing, "handled", 0), "its producer has sent it again")
 			require.False(t, runs(in(dedup.Enforce), "late in the rollout", time.Hour))
 		})
 	}
 }
 
-func TestObserved_AMessageWithoutAUsableTimeIsComparedForAnHour(t *testing.T) {
+func TestObserved_AMessageWithoutAUsableTimeIsComparedWhileItsClaimIsKept(t *testing.T) {
 	t.Parallel()
 	for _, sent := range []time.Time{{}, time.Unix(time.Now().UnixMilli(), 0)} {
 		synctest.Test(t, func(t *testing.T) {
 			b, runs := setup(t, nil), 0
 			observing, err := consumer.New(b.memory, consumer.Config{Name: "billing", Key: consumer.MessageUUID(), Mode: dedup.Observe})
 			require.NoError(t, err)
-			enforcing, err := consumer.New(b.memory, consumer.Config{Name: "billing", Key: consumer.MessageUUID()})
+			enforcing, err := consumer.New(b.memory, consumer.Config{Name: "billing", Key: consumer.MessageUUID(), Retention: 24 * time.Hour})
 			require.NoError(t, err)
 			deliver := func(to *consumer.Consumer) int {
 				require.NoError(t, to.Deliver(t.Context(), consumer.Delivery{Topic: "orders", ID: "1", Sent: sent}, func(context.Context) error { runs++; return nil }))
 				return runs
 			}
 			deliver(observing)
-			time.Sleep(time.Hour)
+			time.Sleep(24 * time.Hour)
 			require.Equal(t, 1, deliver(enforcing))
 			time.Sleep(10 * time.Minute)
-			require.Equal(t, 2, deliver(enforcing), "the key may mean something else by now")
+			require.Equal(t, 2, deliver(enforcing), "its retention is over")
 		})
 	}
 }
@@ -132,4 +132,19 @@ func TestObserved_ACallWithItsTimeDoesNotRunAgain(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, 2, runs, mode)
 	}
+}
+
+func TestObserved_ClaimsOfAnotherKeyCountForNothing(t *testing.T) {
+	t.Parallel()
+	st, runs := memory.New(), 0
+	for _, config := range []consumer.Config{
+		{Name: "billing", Key: consumer.JSONFields("customer"), Mode: dedup.Observe},
+		{Name: "billing", Key: consumer.JSONFields("order")},
+	} {
+		made, err := consumer.New(st, config)
+		require.NoError(t, err)
+		order := consumer.Delivery{Topic: "orders", Payload: []byte(`{"customer": 17, "order": 17}`)}
+		require.NoError(t, made.Deliver(t.Context(), order, func(context.Context) error { runs++; return nil }))
+	}
+	require.Equal(t, 2, runs)
 }

@@ -227,7 +227,7 @@ func TestMiddleware_ForcesNoGarbageCollection(t *testing.T) {
 	require.Zero(t, times, texts)
 
 	paying, err := consumer.NewLeased(s.store(), consumer.LeasedConfig{
-		Config: consumer.Config{Name: "paying", Key: consumer.Metadata("order_id")}, Recovery: consumer.Manual(),
+		Config: consumer.Config{Name: "paying", Key: consumer.Metadata("order_id"), Beside: []string{"shop"}}, Recovery: consumer.Manual(),
 	})
 	require.NoError(t, err)
 	stop := s.run(func(router *message.Router) {
@@ -266,7 +266,7 @@ func TestCQRS_EventHandlersNeedAConsumerEach(t *testing.T) {
 	}
 	own := map[string]*consumer.Consumer{}
 	for _, name := range []string{"bill", "ship"} {
-		own[name] = s.consumer(func(config *consumer.Config) { config.Name = name })
+		own[name] = s.consumer(func(config *consumer.Config) { config.Name, config.Beside = name, []string{"shop", "bill", "ship"} })
 	}
 	stop := run(func(params cqrs.EventProcessorOnHandleParams) error {
 		return own[params.Handler.HandlerName()].HandleEvent(params)
@@ -274,7 +274,7 @@ func TestCQRS_EventHandlersNeedAConsumerEach(t *testing.T) {
 	s.await("both have handled it", func() bool { return s.handled()["placed"] == 2 })
 	stop()
 
-	stop = run(s.consumer(nil).HandleEvent)
+	stop = run(s.consumer(func(config *consumer.Config) { config.Beside = []string{"bill", "ship"} }).HandleEvent)
 	s.await("refused", func() bool { times, _ := s.told(refused); return times >= 3 })
 	stop()
 	times, _ := s.told(acked)

@@ -215,7 +215,9 @@ func TestRecovery_ExpiredRecordsFollowTheirPolicy(t *testing.T) {
 	for policy, charges := range map[dedup.ExpiredPolicy]int{dedup.RejectExpired: 1, dedup.NewGeneration: 2} {
 		t.Run(string(policy), func(t *testing.T) {
 			t.Parallel()
-			b := setupLeased(t, func(config *consumer.LeasedConfig) { config.Expired = policy })
+			b := setupLeased(t, func(config *consumer.LeasedConfig) {
+				config.Expired, config.Retention = policy, consumer.DefaultRetention
+			})
 			b.acked("1", b.charge)
 			b.store.Advance(consumer.DefaultRetention)
 			b.acked("1", b.charge)

@@ -120,7 +120,7 @@ func TestRedriven_WhatAHandlerPassesOnIsNoCopy(t *testing.T) {
 	require.NoError(t, outbox.NewPublisher(&sent).Publish("orders", msg))
 	require.NoError(t, outbox.Append(t.Context(), &sent, outbox.Message{Topic: "orders", Headers: msg.Metadata}))
 	for _, one := range sent {
-		require.Equal(t, map[string]string{"order_id": "1", "kafka_topic": "orders"}, one.Headers)
+		require.Equal(t, map[string]string{"order_id": "1"}, one.Headers)
 	}
 }
 

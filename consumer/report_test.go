@@ -96,7 +96,7 @@ func TestReport_SaysHowTheConsumerIsSet(t *testing.T) {
 	require.True(t, at.Equal(got.Stamp))
 	require.Equal(t, store.Settings{
 		Path: "transactional", Front: "messages", Broker: "kafka",
-		Retention: consumer.DefaultRetention, Horizon: 24 * time.Hour, HandlerTimeout: defaults.HandlerTimeout, Concurrency: 7,
+		Retention: consumer.DefaultRetention, Horizon: 24 * time.Hour, HandlerTimeout: defaults.HandlerTimeout, Concurrency: 7, Fingerprint: true,
 	}, got.Settings)
 }
 

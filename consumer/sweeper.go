@@ -267,9 +267,13 @@ func (s *Sweeper) piece(ctx context.Context, part store.SweepPart) (store.Swept,
 	if err != nil {
 		return store.Swept{}, err
 	}
+	indefinite, err := servicestate.KeepingClaims(ctx, s.roles)
+	if err != nil {
+		return store.Swept{}, err
+	}
 	return s.store.Sweep(ctx, store.SweepOrder{
 		Part: part, Rows: s.rows, Outage: s.config.Outage, Tombstones: s.config.Tombstones, Dry: s.config.Dry, Clock: s.clock.now(),
-		Spare: strings.Join(state.Spared(s.clock.now()), "\n"),
+		Spare: strings.Join(append(state.Spared(s.clock.now()), indefinite...), "\n"),
 	})
 }
 

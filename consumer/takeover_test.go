@@ -143,6 +143,7 @@ func TestTakeover_RenamingOneOfTwoHandlersStrandsNothing(t *testing.T) {
 			at.redrive()
 		},
 		"fingerprint removed": func(at *till) {
+			at.blind = true
 			paying := at.process(func(*message.Message) (dedup.Fingerprint, error) { return ofHandler(at.t, "any fingerprint"), nil })
 			at.route("credit card", "cards", paying.Middleware(func(*message.Message) ([]*message.Message, error) {
 				return nil, dedup.NoEffect(errDown)

@@ -26,18 +26,6 @@ func connectionChecks() []check {
 			Remedy: "Add default_query_exec_mode=exec to the services' connection string, or use PgBouncer 1.21 or newer with max_prepared_statements",
 		}, poolerPrepares},
 		{Finding{
-			Rule: "isolation", Severity: Risky,
-			Means:  "The default isolation level is stricter than READ COMMITTED",
-			Hurts:  "Handlers still run in READ COMMITTED, unless they ask for more. Handler code that relies on the stricter level is not protected",
-			Remedy: "Set Isolation for the consumers and endpoints that need it, or make handlers lock the rows that they read (SELECT … FOR UPDATE). Then reset default_transaction_isolation for the services' role",
-		}, func(f Facts, find finder) {
-			f.server.settings("default_transaction_isolation", func(subject, value string) {
-				if value == "repeatable read" || value == "serializable" {
-					find(subject, "default_transaction_isolation is %s", value)
-				}
-			})
-		}},
-		{Finding{
 			Rule: "connections-scarce", Severity: Risky,
 			Means:  "The server has hardly any connections left",
 			Hurts:  "New processes, such as those of a deployment, may be unable to connect",

@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -18,39 +17,6 @@ func consumerChecks() []check {
 			Hurts:  "Claims belong to a consumer's name, so after a rename a redelivered message takes effect again",
 			Remedy: "Restore the old name; its claims still exist. If these are different consumers, ignore this",
 		}, consumerRenamed},
-		{Finding{
-			Rule: "path-changed", Severity: Advice,
-			Means:  "A consumer of messages has switched between transactional and leased",
-			Hurts:  "The two share no claims, so a message from before the switch takes effect again if it is redelivered",
-			Remedy: "Switch back, and drain its queue first. Replay nothing from before the switch",
-		}, func(f Facts, find finder) {
-			paths := make(map[string]string)
-			for _, one := range f.lately {
-				if one.Settings.Front != "messages" || one.Consumer.Shadow || f.Now.Sub(one.At) > day {
-					continue
-				}
-				if other, has := paths[one.Consumer.Name]; !has {
-					paths[one.Consumer.Name] = one.Settings.Path
-				} else if other != one.Settings.Path && other != "" {
-					find(one.Consumer.Name, "it has run as both within a day")
-					paths[one.Consumer.Name] = ""
-				}
-			}
-		}},
-		{Finding{
-			Rule: "timestamps-missing", Severity: Advice,
-			Means:  "A consumer's messages have no timestamp, and its old claims are swept",
-			Hurts:  "A duplicate that comes after its claim is gone counts as new, and takes effect again",
-			Remedy: "Have the producer set timestamps, or set Stamp to a function that returns a message's time",
-		}, func(f Facts, find finder) {
-			for _, of := range f.Overview.Consumers {
-				isOwn := func(one store.Reported) bool { return one.Consumer.Name == of.Name && one.Settings.Front == "messages" }
-				own := slices.DeleteFunc(f.current(), func(one store.Reported) bool { return !isOwn(one) })
-				if len(own) > 0 && !of.Shadow && !of.Forgotten.IsZero() && !slices.ContainsFunc(own, func(one store.Reported) bool { return !one.Stamp.IsZero() }) {
-					find(of.Name, "claims are swept after %s", span(of.Retention))
-				}
-			}
-		}},
 		{Finding{
 			Rule: "observing-for-long", Severity: Advice,
 			Means:  "A consumer has been in observe mode for over a month",

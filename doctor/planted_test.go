@@ -86,12 +86,6 @@ func TestDoctor_TablesThatAreMissingAreAllThatIsSaidOfThem(t *testing.T) {
 func TestDoctor_FindsAConsumerAsItRuns(t *testing.T) {
 	t.Parallel()
 	for rule, plant := range map[string]func(b *bed){
-		"retention-below-broker": func(b *bed) {
-			b.handle(b.billing(func(c *consumer.Config) { c.Retention, c.Horizon = 0, 0 }), b.invoice, "1")
-		},
-		"horizon-undeclared": func(b *bed) {
-			b.handle(b.billing(func(c *consumer.Config) { c.Horizon = 0 }), b.invoice, "1")
-		},
 		"dead-letters": func(b *bed) {
 			b.handle(b.billing(nil), func(context.Context, string) error { return dedup.Permanent(errors.New("no such order")) }, "1")
 		},

@@ -73,27 +73,6 @@ func TestDoctor_FindsAConsumerThatOnlyObserves(t *testing.T) {
 	b.finds("observing-for-long", "billing")
 }
 
-func TestDoctor_FindsASwitchBetweenTransactionalAndLeased(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	b.report("billing", func(r *store.Report) { r.Process, r.Settings.Path = [16]byte{2}, "leased" })
-	b.later(10 * time.Minute)
-	b.report("billing", nil)
-	b.finds("path-changed", "billing")
-}
-
-func TestDoctor_FindsMessagesWithoutTimestampsOnceClaimsAreSwept(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	unstamped := func(r *store.Report) { r.Stamp = time.Time{} }
-	b.report("billing", unstamped)
-	require.Empty(t, b.ownFindings())
-	b.later(46 * day) // without timestamps, the sweeper waits out the longest outage
-	b.report("billing", unstamped)
-	b.sweep()
-	b.finds("timestamps-missing", "billing")
-}
-
 func TestDoctor_SettingsOfProcessesThatHaveEndedDoNotCount(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

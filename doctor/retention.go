@@ -6,21 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/store"
 )
-
-// keeps is how long each broker can redeliver an acked message by default. For other brokers, that depends on their
-// configuration.
-var keeps = map[string]struct {
-	length time.Duration
-	reason string
-}{
-	"kafka": {14 * day, "a topic keeps a segment for 7 days after its last record, and a segment can span 7 days"},
-	"sqs":   {14 * day, "a queue may keep messages for 14 days"},
-}
-
-// forgetful brokers keep nothing that was acked.
-var forgetful = map[string]bool{"amqp": true}
 
 // resends is how many days later each webhook sender can resend an event. docs/webhooks.md has the reasons.
 var resends = map[string]int{
@@ -32,7 +20,6 @@ var resends = map[string]int{
 const endless = 400 * day
 
 func retentionChecks() []check {
-	const remedy = "Set Horizon to the longest redelivery delay, and Retention to more than that. docs/brokers gives the delay for each broker"
 	return []check{
 		{Finding{
 			Rule: "retention-below-horizon", Severity: Wrong,
@@ -47,25 +34,10 @@ func retentionChecks() []check {
 			}
 		}},
 		{Finding{
-			Rule: "retention-below-broker", Severity: Risky,
-			Means:  "Retention does not exceed the time that the broker keeps messages by default, and Horizon is not set",
-			Hurts:  "Resetting the group's offsets or replaying a queue makes old messages take effect twice",
-			Remedy: remedy,
-		}, func(f Facts, find finder) {
-			for _, one := range f.undeclared() {
-				if broker := keeps[one.Settings.Broker]; one.Settings.Retention <= broker.length {
-					if fact := f.standings[one.Consumer.Name]; !fact.At.IsZero() && fact.Backlog.Keeps == 0 && fact.Backlog.Limit != "the topic's retention" {
-						broker.reason = "its topic has no time limit"
-					}
-					find(one.Consumer.Name, "claims are kept for %s; with %s %s", span(one.Settings.Retention), one.Settings.Broker, broker.reason)
-				}
-			}
-		}},
-		{Finding{
 			Rule: "broker-can-lose", Severity: Risky,
 			Means:  "A service has found a setting by which its broker can drop a message",
 			Hurts:  "After a long outage, many restarts or the loss of a node, messages are gone without a dead letter",
-			Remedy: "Change the topic or queue as line 11 of docs/checklist.md says. On RabbitMQ, also set Subscriber.ManagementURL, and restart the service",
+			Remedy: "Change the topic or queue as line 9 of docs/checklist.md says. On RabbitMQ, also set Subscriber.ManagementURL, and restart the service",
 		}, func(f Facts, find finder) {
 			for _, name := range slices.Sorted(maps.Keys(f.standings)) {
 				for _, risk := range f.standings[name].Risks {
@@ -80,25 +52,13 @@ func retentionChecks() []check {
 			Remedy: "Receive the events with consumer/webhook, which has a preset for the sender, or set Horizon and Retention",
 		}, retentionBelowSender},
 		{Finding{
-			Rule: "horizon-undeclared", Severity: Advice,
-			Means:  "A consumer has no Horizon, the longest time after which a message can be redelivered",
-			Hurts:  "Its Retention cannot be checked against that time, now or when the broker's settings change",
-			Remedy: remedy,
-		}, func(f Facts, find finder) {
-			for _, one := range f.undeclared() {
-				if one.Settings.Retention > keeps[one.Settings.Broker].length && !forgetful[one.Settings.Broker] {
-					find(one.Consumer.Name, "claims are kept for %s, and Horizon is not set", span(one.Settings.Retention))
-				}
-			}
-		}},
-		{Finding{
 			Rule: "retention-endless", Severity: Advice,
 			Means:  "Claims are kept for longer than a year",
 			Hurts:  "The store grows with every message. docs/performance.md gives the size of a claim; stored answers add to that",
 			Remedy: "Lower Retention to what Horizon requires. For permanent uniqueness, use a unique constraint on your own table",
 		}, func(f Facts, find finder) {
 			for _, one := range f.current() {
-				if one.Settings.Retention > endless {
+				if one.Settings.Retention > endless && one.Settings.Retention < horizon.Indefinite {
 					find(one.Consumer.Name, "claims are kept for %s", span(one.Settings.Retention))
 				}
 			}

@@ -7,7 +7,7 @@ import (
 
 // settings are the server settings that the checks read.
 var settings = []string{
-	"autovacuum", "checkpoint_timeout", "default_transaction_isolation", "fsync", "full_page_writes",
+	"autovacuum", "checkpoint_timeout", "fsync", "full_page_writes",
 	"idle_in_transaction_session_timeout", "synchronous_commit", "track_counts",
 }
 

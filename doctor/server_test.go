@@ -28,9 +28,6 @@ func TestDoctor_FindsHowTheServerIsSet(t *testing.T) {
 		plant         func(b *bed)
 		rule, subject string
 	}{
-		"isolation of the database": {func(b *bed) {
-			b.exec(`ALTER DATABASE ` + b.database() + ` SET default_transaction_isolation = 'serializable'`)
-		}, "isolation", ""},
 		"autovacuum of a table": {func(b *bed) {
 			b.exec(`ALTER TABLE ` + b.table("inbox") + ` SET (autovacuum_enabled = off)`)
 		}, "autovacuum-off", "inbox"},
@@ -192,12 +189,16 @@ func TestDoctor_RolesThatLackRightsAreNamedWithWhatGrantsThem(t *testing.T) {
 func TestDoctor_SettingsOfRolesCountThatWriteToTheStore(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
+	b.exec(`ALTER DATABASE ` + b.database() + ` SET synchronous_commit = on`)
+	b.db.Pool.Reset()
 	for _, privilege := range []string{"INSERT", "SELECT"} {
 		role, drop := b.role(privilege)
 		defer drop()
-		b.exec(`ALTER ROLE ` + role + ` SET default_transaction_isolation = 'repeatable read'`)
+		b.exec(`ALTER ROLE ` + role + ` SET synchronous_commit = off`)
 	}
-	require.Equal(t, []string{"role " + b.db.Schema + "_insert"}, subjects(b.ownFindings(), "isolation"))
+	found := subjects(b.ownFindings(), "not-durable")
+	require.Contains(t, found, "role "+b.db.Schema+"_insert synchronous_commit")
+	require.NotContains(t, found, "role "+b.db.Schema+"_select synchronous_commit")
 }
 
 func TestDoctor_FindsReplicasForWhichNoCommitWaits(t *testing.T) {

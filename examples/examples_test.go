@@ -109,7 +109,7 @@ func TestExamples_TheDoctorFindsNothingOutsideOfTheDemo(t *testing.T) {
 	findings, err := source.Scan("./...")
 	require.NoError(t, err)
 	for _, finding := range findings {
-		if finding.Rule == "no-fingerprint" || !strings.HasPrefix(filepath.ToSlash(finding.Subject), "orders/") {
+		if !strings.HasPrefix(filepath.ToSlash(finding.Subject), "orders/") {
 			t.Errorf("%s: %s: %s", finding.Rule, finding.Subject, finding.Found)
 		}
 	}

@@ -2,6 +2,8 @@ package outbox
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -17,13 +19,44 @@ const (
 	mostSampled = 16
 )
 
-// compare records where the relay publishes, and logs when another relay of the store publishes elsewhere. A relay that is alone
-// asks nothing further until its share of the buckets changes.
-func (s *session) compare(ctx context.Context) error {
-	if s.call != nil || s.roles.Contracts == nil || s.roles.Clock == nil { // the service of a function compares at its start
+var errElsewhere = errors.New("an older relay of this database publishes elsewhere, and any relay takes any message")
+
+// elsewhere is the error of a relay that stops for an older one.
+func elsewhere(split string) error {
+	return fmt.Errorf("%w (%s): give each program a schema of its own, or all relays the same sink; to change the sink, first stop the older relays", errElsewhere, split)
+}
+
+// compares reports whether the relay can be compared with others. The service of a function does that at its start.
+func (s *session) compares() bool {
+	return s.call == nil && s.roles.Contracts != nil && s.roles.Clock != nil
+}
+
+// refuseOtherBroker comes before the relay takes a bucket. If the store does not answer, compare asks again.
+func (s *session) refuseOtherBroker(ctx context.Context) error {
+	if !s.compares() || s.roles.Operator == nil {
 		return nil
 	}
-	witness, said := destination.Witness{Store: s.roles, Sink: destination.Behind(s.Relay)}, ""
+	ctx, cancel := context.WithTimeout(ctx, s.config.LeaseFor)
+	defer cancel()
+	witness := destination.Witness{Store: s.roles, Sink: destination.Behind(s.Relay)}
+	if split, _ := witness.AgainstLast(ctx); split == "" {
+		return nil
+	}
+	state, _ := s.roles.Operator.State(ctx)
+	if split, _ := witness.AgainstLast(ctx); split != "" && state.Relays > 0 { // a relay records its broker before it counts
+		return elsewhere(split)
+	}
+	_, _ = witness.Look(ctx, true, nil)
+	return nil
+}
+
+// compare records where the relay publishes, and fails when an older relay of the store publishes elsewhere. A relay that is alone
+// asks nothing further until its share of the buckets changes.
+func (s *session) compare(ctx context.Context) error {
+	if !s.compares() {
+		return nil
+	}
+	witness := destination.Witness{Store: s.roles, Sink: destination.Behind(s.Relay)}
 	for wait := firstCompare; ; wait = min(2*wait, destination.LookEvery) {
 		s.turn.Lock()
 		alone := s.share >= store.Buckets
@@ -34,12 +67,8 @@ func (s *session) compare(ctx context.Context) error {
 		looking, cancel := context.WithTimeout(ctx, s.config.LeaseFor)
 		split, err := witness.Look(looking, alone, topics) // the session's other loops report a database that fails
 		cancel()
-		if err == nil && split != "" && said == "" {
-			s.config.Logger.ErrorContext(ctx, "outbox: another relay of this database publishes elsewhere, and any relay takes any message", "cause", split,
-				"next", "give each program a schema of its own, or all relays the same sink")
-		}
-		if err == nil {
-			said = split
+		if err == nil && split != "" {
+			return elsewhere(split)
 		}
 		if err == nil && !alone { // otherwise they were not recorded
 			s.sampling.Lock()

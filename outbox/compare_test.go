@@ -17,31 +17,17 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/destination"
 	"github.com/oncebox/oncebox/internal/headers"
-	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 )
 
-// placed is a sink that says where it publishes, and the log of its relay.
+// placed is a sink that says where it publishes, and how its relay has ended.
 type placed struct {
 	*memorySink
 	destination.Handle
 
-	logging sync.Mutex
-	logged  strings.Builder
-}
-
-func (p *placed) Write(line []byte) (int, error) {
-	p.logging.Lock()
-	defer p.logging.Unlock()
-	return p.logged.Write(line)
-}
-
-func (p *placed) warnings() int {
-	p.logging.Lock()
-	defer p.logging.Unlock()
-	return strings.Count(p.logged.String(), "publishes elsewhere")
+	refused atomic.Bool // its relay has stopped for an older one
 }
 
 func at(broker destination.Broker, route func(store.Outgoing) string) *placed {
@@ -52,18 +38,28 @@ func at(broker destination.Broker, route func(store.Outgoing) string) *placed {
 
 func (p *placed) run(t *testing.T, st store.Outbox) (stop func()) {
 	t.Helper()
-	return (&bed{t: t}).runOn(st, p, func(c *outbox.RelayConfig) { *c = outbox.RelayConfig{Logger: slog.New(slog.NewTextHandler(p, nil))} })
+	relay, err := outbox.NewRelay(st, p, outbox.RelayConfig{Logger: slog.New(slog.DiscardHandler)})
+	require.NoError(t, err)
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		err := relay.Run(ctx)
+		p.refused.Store(err != nil && strings.Contains(err.Error(), "publishes elsewhere"))
+	})
+	stop = func() { cancel(); running.Wait() }
+	t.Cleanup(stop)
+	return stop
 }
 
-func rabbit(hosts, node string) destination.Broker {
-	return destination.Broker{Kind: destination.RabbitMQ, Hosts: hosts, Node: node}
+func rabbit(hosts, name string) destination.Broker {
+	return destination.Broker{Kind: destination.RabbitMQ, Hosts: hosts, Name: name}
 }
 
 func via(exchange string) func(store.Outgoing) string {
 	return func(one store.Outgoing) string { return exchange + "/" + one.Topic }
 }
 
-func TestRelay_SaysWhenAnotherPublishesElsewhere(t *testing.T) {
+func TestRelay_StopsIfAnOlderOnePublishesElsewhere(t *testing.T) {
 	t.Parallel()
 	var calls atomic.Int64
 	one := rabbit("a", "x")
@@ -71,16 +67,18 @@ func TestRelay_SaysWhenAnotherPublishesElsewhere(t *testing.T) {
 	picky := func(store.Outgoing) string { panic("unknown topic") }
 	for name, row := range map[string]struct {
 		first, second *placed
-		warnings      int
+		refused       bool
 	}{
-		"another kind":         {at(one, nil), at(destination.Broker{Kind: destination.Kafka}, nil), 1},
-		"another cluster":      {at(one, nil), at(rabbit("b", "y"), nil), 1},
-		"another route":        {at(one, via("billing")), at(one, via("shipping")), 1},
-		"the same":             {at(one, via("billing")), at(one, via("billing")), 0},
-		"another address":      {at(one, via("billing")), at(rabbit("b", "x"), via("billing")), 0},
-		"a route that varies":  {at(one, inTurn), at(one, inTurn), 0},
-		"a route that panics":  {at(one, picky), at(one, via("billing")), 0},
-		"a sink that is quiet": {at(one, via("billing")), at(destination.Broker{}, nil), 0},
+		"another kind":         {at(one, nil), at(destination.Broker{Kind: destination.Kafka}, nil), true},
+		"another cluster":      {at(one, nil), at(rabbit("b", "y"), nil), true},
+		"no shared host":       {at(rabbit("a", ""), nil), at(rabbit("b", ""), nil), true},
+		"a shared host":        {at(rabbit("a,b", ""), nil), at(rabbit("b,c", ""), nil), false},
+		"another route":        {at(one, via("billing")), at(one, via("shipping")), true},
+		"the same":             {at(one, via("billing")), at(one, via("billing")), false},
+		"another address":      {at(one, via("billing")), at(rabbit("b", "x"), via("billing")), false},
+		"a route that varies":  {at(one, inTurn), at(one, inTurn), false},
+		"a route that panics":  {at(one, picky), at(one, via("billing")), false},
+		"a sink that is quiet": {at(one, via("billing")), at(destination.Broker{}, nil), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -88,25 +86,17 @@ func TestRelay_SaysWhenAnotherPublishesElsewhere(t *testing.T) {
 				st := memory.New()
 				row.first.run(t, st)
 				time.Sleep(time.Hour)
-				stop := row.second.run(t, st)
+				row.second.run(t, st)
 				for _, wait := range []time.Duration{10 * time.Second, 10 * time.Minute} {
 					time.Sleep(wait)
-					require.Equal(t, [2]int{row.warnings, row.warnings}, [2]int{row.first.warnings(), row.second.warnings()})
-					split, err := destination.Split(t.Context(), roles.Of(st), time.Now())
-					require.NoError(t, err)
-					require.Equal(t, row.warnings > 0, split != "")
+					require.Equal(t, [2]bool{false, row.refused}, [2]bool{row.first.refused.Load(), row.second.refused.Load()})
 				}
-				stop()
-				time.Sleep(4 * time.Minute)
-				split, err := destination.Split(t.Context(), roles.Of(st), time.Now())
-				require.NoError(t, err)
-				require.Empty(t, split)
 			})
 		})
 	}
 }
 
-func TestRelay_SaysNothingOfOneThatHasStopped(t *testing.T) {
+func TestRelay_ReplacesOneThatHasStopped(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		st := memory.New()
@@ -117,7 +107,7 @@ func TestRelay_SaysNothingOfOneThatHasStopped(t *testing.T) {
 		first.run(t, st)
 		second.run(t, st)
 		time.Sleep(10 * time.Minute)
-		require.Zero(t, first.warnings()+second.warnings())
+		require.False(t, first.refused.Load() || second.refused.Load())
 	})
 }
 
@@ -131,7 +121,7 @@ func TestRelay_ComparesTheRoutesOfTopicsThatArePublished(t *testing.T) {
 	first.run(t, b.st)
 	second.run(t, b.st)
 	b.append(text("a", "1"))
-	b.eventually(func() bool { return first.warnings() == 1 && second.warnings() == 1 }, func() string { return "no warning" })
+	b.eventually(func() bool { return first.refused.Load() != second.refused.Load() }, func() string { return "not one of them has stopped" })
 }
 
 func TestRelay_ComparesTheRouteOfATopicThatItHasPublishedAlone(t *testing.T) {
@@ -147,9 +137,10 @@ func TestRelay_ComparesTheRouteOfATopicThatItHasPublishedAlone(t *testing.T) {
 		require.NoError(t, unit.Commit(t.Context()))
 		first.run(t, st)
 		time.Sleep(time.Hour)
-		at(rabbit("a", "x"), func(store.Outgoing) string { return "false" }).run(t, st)
+		second := at(rabbit("a", "x"), func(store.Outgoing) string { return "false" })
+		second.run(t, st)
 		time.Sleep(time.Minute)
-		require.Equal(t, 1, first.warnings())
+		require.True(t, second.refused.Load())
 	})
 }
 
@@ -191,6 +182,18 @@ func TestRelay_SaysSoonThatANewcomerPublishesElsewhereAfterHoursBesideAnother(t 
 		}})}
 		late.run(t, st)
 		time.Sleep(15 * time.Second)
-		require.Equal(t, 1, first.warnings())
+		require.True(t, late.refused.Load())
+	})
+}
+
+func TestRelay_ToAnotherBrokerPublishesNothing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		st, older, younger := memory.New(), at(rabbit("a", ""), nil), at(rabbit("b", ""), nil)
+		older.run(t, st)
+		time.Sleep(time.Second)
+		younger.run(t, st)
+		synctest.Wait()
+		require.True(t, younger.refused.Load(), "it stops before it could take a bucket")
 	})
 }

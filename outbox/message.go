@@ -22,8 +22,8 @@ type Config struct {
 	// Key returns a message's ordering key, empty for none. Defaults to the metadata
 	// [MetadataKey].
 	Key func(topic string, msg *message.Message) string
-	// LockKeys serializes transactions that append under the same key; see [store.Message].LockKey. Without
-	// it, order holds only for transactions that lock the same row before they append. Defaults to false.
+	// LockKeys serializes transactions that append under the same key; see [store.Message].LockKey. Messages
+	// are published in commit order without it. Defaults to false.
 	LockKeys bool
 }
 
@@ -38,9 +38,8 @@ func (c Config) Encode(ctx context.Context, topic string, msg *message.Message) 
 		ID: msg.UUID, Topic: topic, Key: key, LockKey: c.LockKeys && key != "",
 		Headers: maps.Clone(map[string]string(msg.Metadata)), Payload: msg.Payload,
 	}
-	delete(encoded.Headers, MetadataKey)
 	delete(encoded.Headers, MetadataDelay)
-	dropRedrive(encoded.Headers)
+	dropDelivery(&encoded)
 	if text := msg.Metadata.Get(MetadataDelay); text != "" {
 		delay, err := time.ParseDuration(text)
 		if err != nil {

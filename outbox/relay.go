@@ -160,10 +160,9 @@ func NewRelay(st store.Outbox, sink Sink, config RelayConfig) (*Relay, error) {
 		config.PollMax = metered.PollMax
 	}
 	config = config.withDefaults()
-	if err := config.validate(); err != nil {
+	if err := errors.Join(config.validate(), refuseHiddenResumer(sink)); err != nil {
 		return nil, fmt.Errorf("new relay: %w", err)
 	}
-	warnOfHiddenResumer(sink, config.Logger)
 	r := &Relay{ofSink: destination.HandleOf(*destination.Behind(sink)), store: st, sink: sink, config: config}
 	r.useRoles(found)
 	r.forService = metered.HandleOf(r.runAround)
@@ -178,7 +177,7 @@ const (
 
 // Run publishes until ctx ends, then finishes the pages in flight, releases its buckets and returns
 // nil. After a database failure it discards its in-memory cursors and starts over. The only errors it
-// returns wrap [store.ErrRestored] or [ErrClosed].
+// returns wrap [store.ErrRestored] or [ErrClosed], or say that an older relay of the store publishes elsewhere.
 func (r *Relay) Run(ctx context.Context) error { return r.run(ctx, new(curfew)) }
 
 func (r *Relay) run(ctx context.Context, by *curfew) error {
@@ -198,7 +197,7 @@ func (r *Relay) run(ctx context.Context, by *curfew) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		if errors.Is(err, store.ErrRestored) || errors.Is(err, ErrClosed) {
+		if errors.Is(err, store.ErrRestored) || errors.Is(err, ErrClosed) || errors.Is(err, errElsewhere) {
 			return fmt.Errorf("relay: %w", err)
 		}
 		if errors.Is(err, errCutOff) {

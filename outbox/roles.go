@@ -2,7 +2,7 @@ package outbox
 
 import (
 	"context"
-	"log/slog"
+	"errors"
 	"slices"
 
 	"github.com/oncebox/oncebox/internal/roles"
@@ -42,11 +42,11 @@ func (r *Relay) warnOfNoDrain(ctx context.Context) {
 		"next", "a wrapper must pass this role on: embed the store's own type, such as *postgres.Store, instead of an interface")
 }
 
-// warnOfHiddenResumer logs a sink that wraps a [Resumer] and is none itself. Other sinks have no need of the role.
-func warnOfHiddenResumer(sink Sink, logger *slog.Logger) {
-	if _, resumes := sink.(Resumer); !resumes && wrapper.Holds[Sink, Resumer](sink) {
-		logger.Warn("outbox: sink lacks a role, and what it promises is off", "missing", "outbox.Resumer",
-			"risk", "after a takeover the sink is not told to fence the former owner, or to look for what that has published",
-			"next", "a wrapper must pass Resume and Mark on: embed the sink's own type instead of an interface")
+// refuseHiddenResumer refuses a sink that wraps a [Resumer] and is none itself. Other sinks have no need of the role.
+func refuseHiddenResumer(sink Sink) error {
+	if _, resumes := sink.(Resumer); resumes || !wrapper.Holds[Sink, Resumer](sink) {
+		return nil
 	}
+	return errors.New("sink: wraps an outbox.Resumer and is none itself, so messages could be published twice after a takeover: " +
+		"pass Resume and Mark on, or embed the sink's own type instead of an interface")
 }

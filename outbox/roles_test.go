@@ -41,16 +41,14 @@ func TestRelay_RunMissesNoRoleBehindAWrapper(t *testing.T) {
 	require.Empty(t, log.String())
 }
 
-func TestNewRelay_WarnsIfAWrapperHidesThatTheSinkResumes(t *testing.T) {
+func TestNewRelay_RefusesAWrapperThatHidesThatTheSinkResumes(t *testing.T) {
 	t.Parallel()
-	logOf := func(sink outbox.Sink) string {
-		var log strings.Builder
-		_, err := outbox.NewRelay(memory.New(), sink, outbox.RelayConfig{Logger: slog.New(slog.NewTextHandler(&log, nil))})
-		require.NoError(t, err)
-		return log.String()
+	refusalOf := func(sink outbox.Sink) error {
+		_, err := outbox.NewRelay(memory.New(), sink, outbox.RelayConfig{})
+		return err
 	}
 	type plain struct{ outbox.Sink }
-	require.Empty(t, logOf(plain{newMemorySink()}))
-	require.Empty(t, logOf(struct{ outbox.Resumer }{&roundSink{}}))
-	require.Regexp(t, `level=WARN .*missing=outbox.Resumer .*a wrapper must pass`, logOf(plain{&roundSink{}}))
+	require.NoError(t, refusalOf(plain{newMemorySink()}))
+	require.NoError(t, refusalOf(struct{ outbox.Resumer }{&roundSink{}}))
+	require.ErrorContains(t, refusalOf(plain{&roundSink{}}), "pass Resume and Mark on")
 }

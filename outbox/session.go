@@ -99,6 +99,9 @@ func (r *Relay) runSession(ctx context.Context, id store.RelayID, rung <-chan st
 		s.workers.Wait()
 		err = errors.Join(err, s.leave(ctx, by))
 	}()
+	if err := s.refuseOtherBroker(ctx); err != nil {
+		return err
+	}
 	if err := s.renew(ctx, working, true); err != nil {
 		return err
 	}

@@ -46,7 +46,7 @@ func encode(typed any, maxBytes int) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %T can't be encoded: %T", errData, typed, err)
 	}
-	// Package json replaces invalid UTF-8 with U+FFFD, which it escapes before Go 1.27.
+	// Package json replaces invalid UTF-8 with U+FFFD. A MarshalJSON may have escaped it.
 	if bytes.Contains(data, []byte(`\ufffd`)) || bytes.ContainsRune(data, utf8.RuneError) {
 		if place, is := notText(reflect.ValueOf(typed)); is {
 			return nil, fmt.Errorf("%w: %T%s is not valid UTF-8, and would not come back as it is: make it a []byte", errData, typed, place)

@@ -137,4 +137,6 @@ type Bounds struct {
 	Skew time.Duration
 	// Isolation is the strictest level that a [Claim] can ask for. Zero means that it can ask for none above read committed.
 	Isolation sql.IsolationLevel
+	// SelfExpiring means that the server deletes each claim after the retention with which it was taken, and no sweeper can spare it.
+	SelfExpiring bool
 }

@@ -101,8 +101,10 @@ type Settings struct {
 	Topics string `json:"topics,omitempty"`
 	// Types lists the types of message that it declares, sorted, one per line: the name, a tab, and how its key is made.
 	Types string `json:"types,omitempty"`
-	// Retention, Horizon, HandlerTimeout, Lease and Concurrency are as in its configuration; zero
-	// when they are not declared there.
+	// Key says how the key of a consumer in observe mode is made. It is empty if that is unknown.
+	Key string `json:"key,omitempty"`
+	// Retention is how long its claims are kept: 100 years or more if no horizon is known. Horizon, HandlerTimeout, Lease and
+	// Concurrency are as in its configuration; zero when they are not declared there.
 	Retention      time.Duration `json:"retention"`
 	Horizon        time.Duration `json:"horizon"`
 	HandlerTimeout time.Duration `json:"handler_timeout"`

@@ -280,6 +280,7 @@ func (m *MessageIDs) Assign(messages []Message) (added []Message) {
 			continue
 		}
 		m.seen[one.ID] = assigned{one.Topic, m.calls}
+		one.Headers = headers.MarkNil(one.Headers, one.Key, one.Payload)
 		added = append(added, one)
 	}
 	return added

@@ -30,9 +30,7 @@ func Example_tombstone() {
 	}
 	s := oncebox.New(oncebox.Postgres(os.Getenv("ONCEBOX_POSTGRES_DSN")), oncebox.Config{Broker: kafka.Broker{Addresses: "localhost:9092"}})
 	oncebox.Handle(s, "closing", "orders", func(ctx context.Context, _ pgx.Tx, o OrderPaid) error {
-		return oncebox.Publish(ctx, "open_orders", []byte(nil), func(m *outbox.Message) {
-			m.Key, m.Headers = o.OrderID, map[string]string{"kafka_tombstone": "true"}
-		})
+		return oncebox.Publish(ctx, "open_orders", []byte(nil), func(m *outbox.Message) { m.Key = o.OrderID })
 	})
 	log.Println(s.Run(context.Background()))
 }

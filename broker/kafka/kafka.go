@@ -92,7 +92,15 @@ type connection struct {
 
 func (c *connection) create(ctx context.Context, topic string) error {
 	const clustersDefault = -1
-	_, err := c.admin.CreateTopic(ctx, clustersDefault, clustersDefault, nil, topic)
+	cluster, err := c.admin.BrokerMetadata(ctx)
+	if err != nil {
+		return fmt.Errorf("create topic: %w", err)
+	}
+	replicas := int16(min(len(cluster.Brokers), topics.Replicas)) //nolint:gosec // it is at most 3
+	if checked, err := c.admin.ValidateCreateTopics(ctx, clustersDefault, clustersDefault, nil, topic); err == nil {
+		replicas = max(replicas, checked[topic].ReplicationFactor)
+	}
+	_, err = c.admin.CreateTopic(ctx, clustersDefault, replicas, nil, topic)
 	if err == nil {
 		topics.LogCreated(ctx, c.logger, topic)
 	} else if !errors.Is(err, kerr.TopicAlreadyExists) {

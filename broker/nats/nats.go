@@ -40,7 +40,7 @@ type Broker struct {
 	// leaves its connection open. Connect with MaxReconnects(-1), IgnoreAuthErrorAbort(), ReconnectBufSize(-1) and
 	// PingInterval(5*time.Second). Optional.
 	JetStream jetstream.JetStream
-	// Create creates a stream for each subject that has none: on disk, with one replica, keeping messages for 7 days.
+	// Create creates a stream for each subject that has none: on disk, with up to three replicas, keeping messages for 7 days.
 	Create bool
 	// Subscriber and Sink hold further settings. Conn, JetStream, URL, Durable, FilterSubject and StartAt are ignored. Sink.Subject
 	// must be nil. Subscriber.Stream may name a stream with a mirror or sources, from which the topics are read that no stream takes itself.

@@ -25,6 +25,9 @@ var errNoStream = fmt.Errorf("no stream takes this subject: name one with a mirr
 // errNoLeader is the answer of a cluster that is starting: "JetStream system temporarily unavailable".
 var errNoLeader = &jetstream.APIError{ErrorCode: 10008}
 
+// errNoPeers and errNoCluster are the answers of a JetStream that has fewer servers than a stream has replicas.
+var errNoPeers, errNoCluster = &jetstream.APIError{ErrorCode: 10005}, &jetstream.APIError{ErrorCode: 10074}
+
 // streamOf returns the stream from which a subject is read.
 func (c *connection) streamOf(ctx context.Context, subject string) (jetstream.Stream, error) {
 	stream, err := c.lookUp(ctx, subject)
@@ -130,7 +133,14 @@ func (c *connection) create(ctx context.Context, subject string) error {
 	if err := c.refuseFed(ctx, subject); err != nil {
 		return err
 	}
-	_, err := c.js.CreateStream(ctx, jetstream.StreamConfig{Name: streamName(subject), Subjects: []string{subject}, MaxAge: createdKeeps})
+	config := jetstream.StreamConfig{Name: streamName(subject), Subjects: []string{subject}, MaxAge: createdKeeps, Replicas: 1}
+	if c.js.Conn().ConnectedClusterName() != "" {
+		config.Replicas = topics.Replicas
+	}
+	_, err := c.js.CreateStream(ctx, config)
+	for ; config.Replicas > 1 && (errors.Is(err, errNoPeers) || errors.Is(err, errNoCluster)); _, err = c.js.CreateStream(ctx, config) {
+		config.Replicas--
+	}
 	if err != nil {
 		return fmt.Errorf("create stream: %w", err)
 	}

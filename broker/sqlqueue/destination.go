@@ -21,7 +21,8 @@ func (c *connection) Destination(ctx context.Context) destination.Broker {
 	if servers := beside.AddressOf(c.config.Pool.Config().ConnConfig).Servers; len(servers) > 0 {
 		found.Hosts = servers[0].Host
 	}
-	_ = c.config.Pool.QueryRow(ctx, findPlace, found.Schema).Scan(&found.Space, &found.Schema) // they stay unknown
+	_ = c.config.Pool.QueryRow(ctx, findPlace, found.Schema).Scan(&found.Space, &found.Schema)                      // they stay unknown
+	_ = c.config.Pool.QueryRow(ctx, `SELECT system_identifier::text FROM pg_control_system()`).Scan(&found.Cluster) // not every host allows that
 	return found
 }
 
@@ -52,9 +53,8 @@ func (s *sink) Join(ctx context.Context, books *rounds.Books) (rounds.Publish, e
 		err = joint.write(ctx, writeTimeout)
 	}
 	if errors.Is(err, outbox.ErrTopicOutage) && !streams.IsLocked(err) {
-		s.logger.WarnContext(ctx, "events are published at least once, since the broker's Pool can't write to the outbox", "error", err,
-			"next", "if both are in one database, give its role what `oncebox migrate grants --for relay` prints")
-		return nil, nil
+		return nil, fmt.Errorf("%w, since the broker's Pool can't write to the outbox in its database, and events could be published twice: "+
+			"give its role what `oncebox migrate grants --for relay` prints: %w", outbox.ErrClosed, err)
 	}
 	return joint.publishStep, err
 }

@@ -204,6 +204,9 @@ type rows struct {
 
 func (r *rows) add(one store.Outgoing) {
 	metadata := metadataOf(one)
+	if one.Payload == nil { // it would be NULL
+		one.Payload = []byte{}
+	}
 	r.ids, r.payloads, r.metadata = append(r.ids, one.ID), append(r.payloads, one.Payload), append(r.metadata, metadata)
 	r.bytes += len(one.Payload) + len(metadata)
 	r.query.Arguments = []any{r.ids, r.payloads, r.metadata}

@@ -127,7 +127,7 @@ func (c *connection) shapeOf(ctx context.Context, topic string) (found shape, er
 const streamColumns = ` (
   "offset"       bigserial,
   uuid           text        NOT NULL DEFAULT gen_random_uuid(),
-  created_at     timestamptz NOT NULL DEFAULT now(),
+  created_at     timestamptz NOT NULL DEFAULT clock_timestamp(),
   payload        bytea,
   metadata       json        DEFAULT '{}',
   transaction_id xid8        NOT NULL DEFAULT pg_current_xact_id(),
@@ -148,6 +148,7 @@ func (c *connection) create(ctx context.Context, topic string) error {
 		return err
 	}
 	c.mark(ctx, found.table)
+	c.stampAtInsert(ctx, found.table)
 	return nil
 }
 
@@ -160,6 +161,24 @@ func (c *connection) mark(ctx context.Context, table string) {
 	var may bool
 	if c.config.Tables == nil && c.config.Pool.QueryRow(ctx, mayMark, table).Scan(&may) == nil && may {
 		_, _ = c.config.Pool.Exec(ctx, `COMMENT ON TABLE `+table+` IS `+streams.Mark)
+	}
+}
+
+const stampsAtBegin = `
+SELECT pg_get_expr(adbin, adrelid) = 'now()' AND pg_has_role(relowner, 'USAGE')
+FROM pg_attrdef
+JOIN pg_attribute ON attrelid = adrelid AND attnum = adnum
+JOIN pg_class ON pg_class.oid = adrelid
+WHERE adrelid = to_regclass($1::text) AND attname = 'created_at'`
+
+// stampAtInsert gives the rows of a table from v0.7.0 the time of their INSERT, instead of that of their transaction's start, which StartAt
+// would skip. The change waits only briefly for its lock, since writers would queue behind it. If that fails, the next start tries again.
+func (c *connection) stampAtInsert(ctx context.Context, table string) {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	var isOutdated bool
+	if c.config.Tables == nil && c.config.Pool.QueryRow(ctx, stampsAtBegin, table).Scan(&isOutdated) == nil && isOutdated {
+		_, _ = c.config.Pool.Exec(ctx, `SELECT set_config('lock_timeout', '500ms', true); ALTER TABLE `+table+` ALTER created_at SET DEFAULT clock_timestamp()`, pgx.QueryExecModeSimpleProtocol)
 	}
 }
 

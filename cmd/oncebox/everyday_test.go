@@ -115,6 +115,7 @@ func TestEveryday_CommandsKnowTheService(t *testing.T) {
 	require.Regexp(t, `10 × address # is not valid\n.*\n  of type OrderPlaced\n`, out)
 
 	b.awaitSaying("", `^CLAIM.*\n(\S+ +shipping +invoices +Invoiced +1 .* in \d+m\w*\n){2}- +billing +orders +- +0 .* when its dead letter is redriven\n`+
+		`\S+ +payments +invoices +Invoiced +1 .* when its dead letter is redriven\n`+
 		`\nMESSAGES.*\n2 +shipping +- +1 +in \d+m\w* +the carrier has no tour to that place today\n$`, "deferred", "list")
 	out, errOut = b.do(0, "deferred", "list", "--consumer", "shipping", "--limit", "1", "--json")
 	require.Contains(t, errOut, "there are more")

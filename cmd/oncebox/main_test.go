@@ -28,16 +28,16 @@ func TestMigrate_StatusTellsWhatUpDoes(t *testing.T) {
 	t.Setenv(cli.DSNVariable, db.DSN)
 	status, out, errOut := execute(t, "", "migrate", "status", "--schema", db.Schema)
 	require.Equal(t, 3, status)
-	require.Contains(t, out, "at 0 of 13")
+	require.Contains(t, out, "at 0 of 14")
 	require.Contains(t, errOut, "oncebox migrate up --schema "+db.Schema)
 
 	status, out, errOut = execute(t, "", "migrate", "up", "--schema", db.Schema)
 	require.Zero(t, status, errOut)
-	require.Contains(t, out, "from 0 to 13")
+	require.Contains(t, out, "from 0 to 14")
 
 	status, out, errOut = execute(t, "", "migrate", "status", "--json", "--schema", db.Schema)
 	require.Zero(t, status, errOut)
-	require.JSONEq(t, `{"schema": "`+db.Schema+`", "current": 13, "latest": 13}`, out)
+	require.JSONEq(t, `{"schema": "`+db.Schema+`", "current": 14, "latest": 14}`, out)
 }
 
 func TestMigrate_SaysWhichVariableIsMissing(t *testing.T) {

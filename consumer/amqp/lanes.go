@@ -82,7 +82,6 @@ func (r *reader) feed(owning context.Context, from *session, to *subscription.So
 }
 
 func (r *reader) put(to *subscription.Source[*arrival], one *arrival) {
-	r.warnOfLimit(one) // it may wait in its lane until it returns again
 	if r.priorities.differ(one.Priority) {
 		r.log.Info("Messages differ in their priority: those of one ordering key must not, or the queue may reorder them", nil)
 	}

@@ -11,8 +11,6 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill"
 	amqp "github.com/rabbitmq/amqp091-go"
-
-	"github.com/oncebox/oncebox/consumer/internal/subscription"
 )
 
 const (
@@ -35,13 +33,6 @@ var (
 // checkQueue validates the queue's settings through the management API, and returns c adjusted to them.
 func (c Config) checkQueue(server string) (Config, error) {
 	if c.ManagementURL == "" {
-		if major(server) >= firstWithLimit && !c.Make { // Make creates the queue without a limit
-			c.Logger.Info("Quorum queues of this server give a message up after 20 returns by default; set ManagementURL to have the queue's limit checked", nil)
-			c.risk = "a quorum queue of this server drops a message after 20 returns by default, and without Subscriber.ManagementURL its limit can't be seen"
-		}
-		if c.Make {
-			c.limit = unlimited
-		}
 		return c, nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
@@ -50,19 +41,10 @@ func (c Config) checkQueue(server string) (Config, error) {
 	if err != nil {
 		return c, fmt.Errorf("ask the management API: %w", err)
 	}
-	if c.limit = described.limit(server); c.limit != unlimited {
-		c.risk = fmt.Sprintf("after %d returns of a message, its queue %s", c.limit, described.fate())
-	} else if described.dropsOldest() {
+	if c.limit = described.limit(server); described.dropsOldest() {
 		c.risk = "its queue has a length limit, at which the broker takes the oldest message and " + described.fate()
 	} else if described.Type == "classic" {
 		c.risk = "its queue is a classic one, which has no replicas"
-	}
-	if limit := c.limit; limit > c.MaxAttempts && c.OrderingKey != nil {
-		c.Logger.Info("Queue has a delivery limit: every shutdown, and every wait in a lane of half of AckTimeout, counts against it for all unfinished messages",
-			watermill.LogFields{"queue": c.Queue, "limit": limit})
-	} else if limit > c.MaxAttempts {
-		c.Logger.Info("Queue has a delivery limit: before RabbitMQ 4.3 an outage of the database and every shutdown count against it too",
-			watermill.LogFields{"queue": c.Queue, "limit": limit})
 	}
 	if described.dropsOldest() {
 		c.Logger.Info("Queue has a length limit: when it is full, the broker takes the oldest message out, and tells the producer that all is well; set x-overflow, or the policy's overflow, to reject-publish",
@@ -87,18 +69,10 @@ func returnsOf(delivery amqp.Delivery) int {
 	return 0
 }
 
-// warnOfLimit logs a message that has used up half of the queue's delivery limit, or of the default if that is unknown
-// and Make has not created the queue. Only a quorum queue counts returns.
-func (r *reader) warnOfLimit(one *arrival) {
-	returns := returnsOf(one.Delivery)
-	if !subscription.IsScarce(returns, cmp.Or(r.config.limit, newDefaultLimit)) {
-		return
-	}
-	fields := watermill.LogFields{"returns": returns, "limit": r.config.limit}
-	if r.config.limit == 0 {
-		fields["limit"] = "unknown without ManagementURL; 20 by default since RabbitMQ 4.0"
-	}
-	r.log.Fault("limit", "Message keeps returning to the queue; the broker removes it at the delivery limit, so give the queue none", nil, fields)
+// isLastTry reports whether a message is so near the delivery limit that one or two stops could lose it.
+func (c *Config) isLastTry(delivery amqp.Delivery) bool {
+	limit := cmp.Or(c.limit, newDefaultLimit)
+	return limit > 0 && returnsOf(delivery) >= max(limit-2, min(c.MaxAttempts, limit), 1)
 }
 
 // check refuses a queue that would lose messages.

@@ -165,9 +165,6 @@ func (r *reader) logAbandoned() {
 
 // message builds the message for one delivery, or returns nil.
 func (r *reader) message(ctx context.Context, one *arrival) *message.Message {
-	if r.lanes == nil {
-		r.warnOfLimit(one)
-	}
 	made, err := Unmarshal(one.Delivery)
 	if err != nil {
 		r.log.Fault("read", "Message can't be read", err, nil)
@@ -176,7 +173,7 @@ func (r *reader) message(ctx context.Context, one *arrival) *message.Message {
 	made.SetContext(headers.WithWire(ctx, made, wireOf(one.Delivery)))
 	consumer.WithStamp(made, one.Timestamp, "amqp")
 	one.note = flow.NoteOf(made)
-	one.note.Again = one.Redelivered
+	one.note.Again, one.note.Scarce, one.note.Last = one.Redelivered, one.scarce, r.config.isLastTry(one.Delivery)
 	return made
 }
 
@@ -201,7 +198,7 @@ func (r *reader) handover(reading context.Context, from *session, kept chan<- *a
 					from.answers.send()
 				}
 			case subscription.Nacked:
-				keeps := r.output.Keeps(one.note, one.scarce && r.config.limit != unlimited)
+				keeps := r.output.Keeps(one.note, one.scarce)
 				from.busy.Go(func() {
 					if deadline.Sleep(reading, min(away, time.Until(one.answerBy))) && keeps && !one.isOverdue() {
 						select {

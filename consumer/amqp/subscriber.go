@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/horizon"
 )
 
 // Subscriber reads one queue. It is a Watermill Subscriber, safe for concurrent use.
@@ -90,7 +92,9 @@ func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 		}
 		one := newReader(config, output)
 		one.queue, one.intake = queue, feedback.SubscriptionOf(ctx).Intake
-		return func(ctx, stopping, patience context.Context) { one.run(ctx, stopping, patience, first) }, nil
+		return func(ctx, stopping, patience context.Context) {
+			one.run(horizon.With(ctx, func() time.Duration { return horizon.UntilAcked }), stopping, patience, first)
+		}, nil
 	}
 	logger := s.config.Logger.With(watermill.LogFields{"queue": s.config.Queue})
 	hold := s.config.AckTimeout / 3 // before they are overdue, and would come again

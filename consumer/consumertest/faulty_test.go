@@ -86,10 +86,10 @@ var faulty = map[string]fault{
 	},
 	"has no fingerprint": {
 		"same key with another payload",
-		"it is acked and gone, as if it were the same. Set Config.Fingerprint, for example by consumer.JSONFingerprint",
+		"it is acked and gone, as if it were the same. Remove Config.NoFingerprint",
 		func(t *testing.T, db *consumertest.Database, c *consumertest.Case) {
 			config := billing()
-			config.Fingerprint = nil
+			config.Fingerprint, config.NoFingerprint = nil, true
 			c.Harness = consumertest.New(t, db.Store, config, bill)
 		},
 	},

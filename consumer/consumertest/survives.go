@@ -243,8 +243,8 @@ func (s *trial) sameKey() {
 	const gone = "Another message has the key of the first: it is acked and gone, as if it were the same. "
 	switch {
 	case len(letters) == 1 && now.equal(s.once):
-	case last.Event.Kind == consumer.EventDuplicate && s.Harness.config.Fingerprint == nil:
-		s.fails(now, s.once, gone+"Set Config.Fingerprint, for example by consumer.JSONFingerprint, and it is kept as a dead letter.")
+	case last.Event.Kind == consumer.EventDuplicate && s.Harness.config.NoFingerprint:
+		s.fails(now, s.once, gone+"Remove Config.NoFingerprint, and it is kept as a dead letter.")
 	case last.Event.Kind == consumer.EventDuplicate:
 		s.fails(now, s.once, gone+"Config.Fingerprint does not see the difference: add the field in which Case.Changed differs.")
 	default:

@@ -125,7 +125,7 @@ func (s *Subscriber) Close() error { return s.subscriptions.Close() }
 
 // horizonOf returns how long a topic keeps its records, or zero if the worker may not know.
 func horizonOf(ctx context.Context, client *kgo.Client, topic string) time.Duration {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // it serves only a warning
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // without an answer, claims are kept
 	defer cancel()
 	described, _ := kadm.NewClient(client).DescribeTopicConfigs(ctx, topic)
 	settings := make(map[string]string)

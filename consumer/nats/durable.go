@@ -62,7 +62,7 @@ func openDurable(ctx context.Context, js jetstream.JetStream, config Config, log
 	if held.Paused {
 		log.Error("Durable is paused; its messages wait", nil, watermill.LogFields{"for": held.PauseRemaining})
 	}
-	var keeps time.Duration
+	keeps := horizon.UntilAcked
 	if set := stream.CachedInfo().Config; set.Retention == jetstream.LimitsPolicy { // the others delete what is acked
 		keeps = cmp.Or(set.MaxAge, horizon.Forever)
 	}

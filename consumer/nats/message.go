@@ -67,7 +67,9 @@ func unmarshal(msg *nats.Msg) (*message.Message, *nats.MsgMetadata, error) {
 func prepare(ctx context.Context, made *message.Message, msg *nats.Msg, at *nats.MsgMetadata) {
 	made.SetContext(headers.WithWire(ctx, made, wireOf(msg)))
 	consumer.WithStamp(made, at.Timestamp, "nats")
-	flow.NoteOf(made).Again = at.NumDelivered > 1
+	note := flow.NoteOf(made)
+	note.Again = at.NumDelivered > 1
+	note.Marker = len(msg.Data) == 0 && first(msg.Header["Nats-Marker-Reason"]) != "" // see SubjectDeleteMarkerTTL of a stream
 }
 
 func build(msg *nats.Msg, stream string, number, delivered uint64, stored time.Time) *message.Message {

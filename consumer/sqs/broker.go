@@ -137,7 +137,7 @@ func (c *connection) newSubscriber(ctx context.Context, to broker.Subscription) 
 	case c.subscribers[q.arn] != nil:
 		return nil, errors.New("another consumer reads this queue, so each would get only some of its messages: give each consumer a queue of its own")
 	case to.Ordered && !q.fifo:
-		c.logger.WarnContext(ctx, "the consumer relies on order, and a standard queue keeps none", "group", to.Group, "topic", to.Topic, "next", "use a FIFO queue")
+		return nil, errors.New("order can't be kept on a standard queue: use a FIFO queue; if the consumer needs none, Configure Unordered")
 	}
 	config := c.config
 	config.Batch, config.Concurrency, config.MaxAttempts = cmp.Or(to.Batch, config.Batch), cmp.Or(to.Concurrency, config.Concurrency), to.MaxAttempts

@@ -140,7 +140,7 @@ func (s *Subscriber) newReader(ctx context.Context, topic string, output *subscr
 }
 
 func (r *reader) run(ctx, stopping, patience context.Context) {
-	b := r.newBacklog(horizon.With(ctx, func() time.Duration { return r.queue.retention }), stopping, patience)
+	b := r.newBacklog(horizon.With(ctx, r.queue.horizon), stopping, patience)
 	r.output.StayWhile(b.receipts.hasScarce)
 	keeping, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var keeper sync.WaitGroup

@@ -3,6 +3,7 @@ package webhook
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -101,7 +102,8 @@ func New(st Store, config Config) (*Ingest, error) {
 		Name: config.Name, Key: consumer.Metadata(HeaderID), // unused: this consumer gets no messages
 		Retention: config.Retention, Horizon: config.Sender.Resends,
 		HandlerTimeout: config.Timeout, ShutdownGrace: -1, BusyHold: config.Timeout / 2,
-		StoreRetries: -1, // outage.bridge retries
+		Isolation:    sql.LevelReadCommitted, // none of the program's code runs in its transactions
+		StoreRetries: -1,                     // outage.bridge retries
 		Front:        "webhook", OnEvent: config.OnEvent, Tracer: config.Tracer, Logger: config.Logger,
 	})
 	if err != nil {

@@ -373,7 +373,7 @@ groups:
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#sagas-past-their-timeout
 
       - alert: OnceboxNeedsOperator
-        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"dead_letters|deferred_behind|deferred_long|failed_over|paid_unbooked|parked_messages|paused|pause_ignored|pause_window|process_cut_off|relays_differ|restore_open|sagas_overdue|stale_entities|wrong_clock|stream_unread"}) > 0
+        expr: max without (instance, pod) (oncebox_needs_operator{rule=~"dead_letters|deferred_behind|deferred_long|failed_over|paid_unbooked|parked_messages|paused|pause_ignored|pause_window|process_cut_off|restore_open|sagas_overdue|stale_entities|wrong_clock|stream_unread"}) > 0
         for: 15m
         labels: {severity: warn}
         annotations:

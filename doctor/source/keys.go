@@ -23,12 +23,6 @@ func keyChecks() []check {
 			Hurts:  "A failure goes unnoticed: an intent can run after its compensation, or the writes that belong with its claim are never made",
 			Remedy: "Return the error from the handler; the message is redelivered",
 		}, ignoredError},
-		{doctor.Finding{
-			Rule: "no-fingerprint", Severity: doctor.Advice,
-			Means:  "A consumer's key is a field such as the number of an order, and it has no Fingerprint",
-			Hurts:  "A reused key is treated as a duplicate: a different order with the same number is acked and never handled",
-			Remedy: "Set Fingerprint to a consumer.JSONFingerprint of the fields that must be equal under one key. A message that reuses a key then becomes a dead letter",
-		}, noFingerprint},
 	}
 }
 
@@ -112,4 +106,16 @@ func ignoredError(in folder, find finder) {
 			}
 		}
 	})
+}
+
+// isField returns a predicate for the element of a composite literal that sets the named field.
+func isField(name string) func(ast.Expr) bool {
+	return func(element ast.Expr) bool {
+		pair, is := element.(*ast.KeyValueExpr)
+		if !is {
+			return false
+		}
+		key, is := pair.Key.(*ast.Ident)
+		return is && key.Name == name
+	}
 }

@@ -39,6 +39,6 @@ func TestConsole_HasSomethingToRepair(t *testing.T) {
 	defer answer.Body.Close()
 	page, err := io.ReadAll(answer.Body)
 	require.NoError(t, err)
-	require.Contains(t, string(page), "4 things need attention")
+	require.Contains(t, string(page), "5 things need attention")
 	require.Contains(t, string(page), "topic orders · OrderPlaced")
 }

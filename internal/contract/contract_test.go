@@ -120,8 +120,7 @@ func TestCompare_HoldsANewTypeAgainstThoseThatAreGone(t *testing.T) {
 	require.ErrorContains(t, errors.Join(c.Compare(with("Locked", "main.Frozen", "seq")).Refusals...), "its former Name")
 	require.ErrorContains(t, errors.Join(c.Compare(with("Locked", "main.Locked", "millis")).Refusals...), "acked as stale")
 	alike := c.Compare(with("Locked", "main.Locked", "seq"))
-	require.Empty(t, alike.Refusals)
-	require.ErrorContains(t, errors.Join(alike.Warnings...), "If it was renamed")
+	require.ErrorContains(t, errors.Join(alike.Refusals...), "If it was renamed")
 }
 
 func TestEncode_KeepsItsFormatAndItsNewestDeployments(t *testing.T) {

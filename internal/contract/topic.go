@@ -4,10 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
-
-	"github.com/oncebox/oncebox/internal/text/spelling"
 )
 
 // Claims belong to one consumer. So a type that leaves one consumer of a topic for another comes to claims that know none of
@@ -46,7 +43,7 @@ func (c *Contract) CompareTopic(v *Verdict, name string, now Start, all []Neighb
 		}
 		var moved []shared
 		for _, typ := range gained {
-			if !other.hasLeft(typ, name, now, all) {
+			if !other.hasLeft(typ, now) {
 				continue
 			}
 			v.Took = append(v.Took, Move(other.Name, typ.theirs))
@@ -59,17 +56,17 @@ func (c *Contract) CompareTopic(v *Verdict, name string, now Start, all []Neighb
 		}
 		switch isNew := len(c.Deployments) == 0 && mayRunOn(gained[0]); {
 		case isNew && (len(moved) > 0 || !other.isBeside(now)):
-			sure := len(moved) > 0 || other.HasRun && (now.Group == other.Last().Group || isSlip(name, other.Name))
-			v.Object(now, returning || !sure, Change{"rename", other.Name, now.Group},
+			repeats := len(moved) > 0 || other.HasRun || other.IsUp(now.At)
+			v.Object(now, returning || !repeats || now.Skips && !other.IsUp(now.At), Change{"rename", other.Name, now.Group},
 				"is new, and has the topic and types of consumer %q, which this service lacks.%s If that was renamed, give it its name back: "+
 					"a new name has no claims, and handles again all that the topic holds. If it is meant to, Configure Rebuilds", other.Name, other.howToRunBeside(now))
 		default:
 			for _, typ := range moved {
 				var otherWay string
-				if mayRunOn(typ) {
+				if mayRunOn(typ) || !other.Retired.IsZero() {
 					otherWay = other.howToRunBeside(now)
 				}
-				v.Object(now, returning || !other.Retired.IsZero(), Change{"takeover", other.Name, typ.theirs, typ.as, now.Group},
+				v.Object(now, returning || now.Skips, Change{"takeover", other.Name, typ.theirs, typ.as, now.Group},
 					"takes over %s from consumer %q, whose claims it does not get.%s Messages that the topic still holds, or that "+
 						"return, would be handled again: leave the type with %[2]q, or first give this consumer a topic of its own", typ, other.Name, otherWay)
 			}
@@ -174,7 +171,7 @@ func (c *Contract) keeps(typ string, on Terms, now time.Time) bool {
 }
 
 // hasLeft reports whether a neighbour no longer handles a type once the service of a start runs.
-func (n Neighbour) hasLeft(typ shared, name string, now Start, all []Neighbour) bool {
+func (n Neighbour) hasLeft(typ shared, now Start) bool {
 	switch {
 	case n.Next != nil && typ.theirs == anyType:
 		return !n.Next.takes(typ.as, now.Terms)
@@ -182,54 +179,9 @@ func (n Neighbour) hasLeft(typ shared, name string, now Start, all []Neighbour) 
 		return !n.Next.takes(typ.theirs, now.Terms)
 	case !n.keeps(typ.theirs, now.Terms, now.At):
 		return true
-	case n.isBeside(now), isSeries(name, n.Name), n.wasPreview(typ.theirs, now, all):
+	case n.isBeside(now):
 		return false
 	}
 	ended := !slices.ContainsFunc(n.Deployments, func(d Deployment) bool { return !d.Reported && !d.hasEnded(now.At) }) && n.IsSigned()
 	return ended || n.replaced
-}
-
-// wasPreview reports whether a neighbour has only run briefly, beside an older consumer that still handles the type. One
-// that the start names as another service's does not count.
-func (n Neighbour) wasPreview(typ string, now Start, all []Neighbour) bool {
-	return !n.lasts() && slices.ContainsFunc(all, func(older Neighbour) bool {
-		if older.Last() == nil || !older.Since.Before(n.Since) || slices.Contains(now.Beside, older.Name) {
-			return false
-		}
-		if older.Next != nil {
-			return older.Next.takes(typ, now.Terms) && older.keeps(typ, now.Terms, now.At)
-		}
-		return slices.ContainsFunc(older.Readers(now.Terms, now.At), func(d Deployment) bool { return d.takes(typ, now.Terms) })
-	})
-}
-
-// isSlip reports whether two names differ only in letter case, in marks, in one letter, or by two letters that are swapped.
-func isSlip(a, b string) bool {
-	const short = 5 // below that, one letter makes another word
-	if isSeries(a, b) {
-		return false
-	}
-	a, b = spelling.Letters(a), spelling.Letters(b)
-	distance := spelling.Distance(a, b)
-	swapped := distance == 2 && slices.Equal(slices.Sorted(slices.Values([]rune(a))), slices.Sorted(slices.Values([]rune(b))))
-	return distance == 0 || max(len(a), len(b)) >= short && (distance == 1 || swapped)
-}
-
-func stemOf(name string) (stem string, numbered bool) {
-	if i := strings.LastIndexAny(name, "-_. "); i > 0 && len(name)-i <= len("-eu") {
-		return name[:i], true
-	}
-	stem = strings.Join(strings.FieldsFunc(name, func(r rune) bool { return r >= '0' && r <= '9' }), "")
-	return stem, stem != name
-}
-
-// isSeries reports whether two names look as if one program had made them, as "cache-1" and "cache-2" or "zone-a" and "zone-b".
-// So do the names of two pods, which share their first word and have digits after it.
-func isSeries(a, b string) bool {
-	stem, numbered := stemOf(a)
-	other, too := stemOf(b)
-	first, rest, _ := strings.Cut(a, "-")
-	second, others, _ := strings.Cut(b, "-")
-	const digits = "0123456789"
-	return numbered && too && stem == other || first == second && strings.ContainsAny(rest, digits) && strings.ContainsAny(others, digits)
 }

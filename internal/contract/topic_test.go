@@ -99,28 +99,20 @@ func TestCompareTopic_RefusesATypeThatComesToOtherClaims(t *testing.T) {
 func TestCompareTopic_LetsStartWhatDoesNoHarm(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*scene){
-		"a second reaction in the service":  func(s *scene) { s.billing.Next = new(handling("billing", "Placed", "Returned")) },
-		"one in another service":            func(*scene) {},
-		"one beside an earlier release":     func(s *scene) { s.billing.Contract = signed(handling("billing", "Placed", "Returned")) },
-		"a type that has had no message":    func(s *scene) { s.dropInService(); s.billing.Had = []string{"Placed"} },
-		"another topic":                     func(s *scene) { s.dropInService(); s.now.Topic = "returns" },
-		"a type that it has already":        func(s *scene) { s.dropInService(); s.own = running(handling("refunds", "Returned", "Canceled")) },
-		"a rollback":                        func(s *scene) { s.dropInService(); s.own = running(s.now.Terms, handling("refunds", "Canceled")) },
-		"the type of a retired consumer":    func(s *scene) { s.billing.Retire(noon) },
-		"the consumer of the next pod":      func(s *scene) { s.stop(); s.name, s.billing.Name = "cache-7d9f8-xk2pq", "cache-5c6b4-mm9zt" },
-		"one beside a service that is down": func(s *scene) { s.stop(); s.now.Beside = []string{"billing"} },
+		"a second reaction in the service":     func(s *scene) { s.billing.Next = new(handling("billing", "Placed", "Returned")) },
+		"one in another service":               func(s *scene) { s.now.Beside = []string{"billing"} },
+		"a type that has had no message":       func(s *scene) { s.dropInService(); s.billing.Had = []string{"Placed"} },
+		"another topic":                        func(s *scene) { s.dropInService(); s.now.Topic = "returns" },
+		"a type that it has already":           func(s *scene) { s.dropInService(); s.own = running(handling("refunds", "Returned", "Canceled")) },
+		"a rollback":                           func(s *scene) { s.dropInService(); s.own = running(s.now.Terms, handling("refunds", "Canceled")) },
+		"one that skips what another has read": func(s *scene) { s.stop(); s.now.Skips = true },
+		"one beside a service that is down":    func(s *scene) { s.stop(); s.now.Beside = []string{"billing"} },
 		"a new type beside a service that is down": func(s *scene) {
 			s.stop()
 			s.own, s.now.Beside = running(handling("refunds", "Canceled")), []string{"billing"}
 		},
 		"the type of one that a rebuild has replaced": func(s *scene) { s.succeed().Rebuilt = []string{"billing"} },
 		"the type of one that was renamed before":     func(s *scene) { s.succeed().Took = []string{contract.Move("billing", "Returned")} },
-		"the type of a preview, beside the consumer that it copied": func(s *scene) {
-			s.stop()
-			older := running(handling("paying", "Returned"))
-			older.Since = noon.Add(-time.Hour)
-			s.others = []contract.Neighbour{{Contract: older, Name: "paying"}}
-		},
 	} {
 		s := newScene()
 		change(s)
@@ -155,15 +147,29 @@ func TestCompareTopic_BesideAllowsNothingElse(t *testing.T) {
 	}
 }
 
-func TestCompareTopic_RefusesASlipAndShowsAnyOtherName(t *testing.T) {
+func TestCompareTopic_RefusesANewConsumerWhateverItsName(t *testing.T) {
 	t.Parallel()
-	for names, refused := range map[[2]string]bool{
-		{"billing", "biling"}: true, {"billing", "Billing"}: true, {"billing", "bililng"}: true, {"pay-out", "pay_out"}: true, {"billing", "billing2"}: true,
-		{"billing", "shipping"}: false, {"cache1", "cache2"}: false, {"zone-a", "zone-b"}: false,
-	} {
-		s := newScene()
-		s.billing.Name, s.name = names[0], names[1]
-		require.Equal(t, refused, len(s.verdict().Refusals) == 1, names)
-		require.Equal(t, !refused, len(s.verdict().Warnings) == 1, names)
+	for _, names := range [][2]string{{"billing", "biling"}, {"billing", "shipping"}, {"billing-v1", "billing-v2"}, {"cache-7d9f8-xk2pq", "cache-5c6b4-mm9zt"}} {
+		for state, change := range map[string]func(*scene){
+			"runs":                      func(*scene) {},
+			"runs, and has had nothing": func(s *scene) { s.billing.Had, s.billing.HasRun = nil, false },
+			"has stopped":               (*scene).stop,
+			"is retired":                func(s *scene) { s.billing.Retire(noon) },
+		} {
+			s := newScene()
+			s.billing.Name, s.name = names[0], names[1]
+			change(s)
+			require.Len(t, s.verdict().Refusals, 1, "%s while the former %s", names, state)
+			require.ErrorContains(t, s.verdict().Refusals[0], "Beside", state)
+			s.now.Beside = names[:1]
+			require.Empty(t, s.verdict().Refusals, "%s beside one that %s", names, state)
+		}
 	}
+}
+
+func TestCompareTopic_RefusesStartNowBesideOneThatRuns(t *testing.T) {
+	t.Parallel()
+	s := newScene()
+	s.now.Skips = true
+	require.Len(t, s.verdict().Refusals, 1, "both would handle each new message")
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Relays compare where they publish in a record of their own, which refuses nobody. A relay renews its target only while the
+// Relays compare where they publish in a record of their own. A relay renews its target only while the
 // record has a different one. So a different target that was renewed after a relay's start belongs to one that has run beside it.
 
 const relaysRecord servicestate.Record[relays] = servicestate.NameRelays
@@ -39,14 +39,14 @@ type target struct {
 	// Routes say by topic where a probe would go.
 	Routes  map[string]string `json:"routes,omitempty"`
 	Renewed time.Time         `json:"renewed"`
-	// Split is the last result of [Witness.Look].
-	Split string `json:"split,omitempty"`
+	// Began is when the relay that has renewed it started. v0.7.0 stores none.
+	Began time.Time `json:"began,omitzero"`
 }
 
 // against describes two targets that are known to differ, and is empty otherwise.
 func (t target) against(other target) string {
 	a, b := t.Broker, other.Broker
-	if a.IsOther(b) || differ(a.Node, b.Node) && a.HasOtherHosts(b) {
+	if a.IsOther(b) {
 		return "one relay publishes to " + a.String() + ", and another to " + b.String()
 	}
 	for _, topic := range slices.Sorted(maps.Keys(t.Routes)) {
@@ -65,36 +65,34 @@ type Witness struct {
 	began time.Time // by the store's clock
 }
 
-// Look records where the relay publishes, and that it has published topics. It returns a sentence if another relay has lately
+// Look records where the relay publishes, and that it has published topics. It returns a sentence if an older relay has lately
 // published elsewhere. A relay that is alone compares nothing, and does not call the program's route.
 func (w *Witness) Look(ctx context.Context, alone bool, topics []string) (split string, err error) {
-	var own target
-	if w.Sink.Name != nil {
-		own.Broker = w.Sink.Name(ctx)
-	}
+	own := target{Broker: w.Sink.Broker(ctx)}
 	if own.Renewed, err = w.Store.Clock.Now(ctx); err != nil {
 		return "", err
 	}
 	if w.began.IsZero() {
 		w.began = own.Renewed
 	}
+	own.Began = w.began
 	_, _, err = relaysRecord.Change(ctx, w.Store, func(all *relays) error {
 		if !alone {
 			all.addTopics(topics, own.Renewed)
 			own.Routes = w.routes(append(slices.Collect(maps.Keys(all.Topics)), probeTopic))
 		}
-		own.Split = ""
+		split = ""
 		var others []target
 		recorded, differs := false, false
 		for _, one := range all.Targets {
 			said, fresh := own.against(one), own.Renewed.Sub(one.Renewed) < keepTarget
 			if said == "" && one.Broker == own.Broker {
-				recorded = one.Split == "" && maps.Equal(one.Routes, own.Routes)
+				recorded = maps.Equal(one.Routes, own.Routes)
 			} else if fresh {
 				others = append(others, one)
 			}
-			if differs = differs || said != ""; said != "" && fresh && !alone && one.Renewed.After(w.began) {
-				own.Split = said
+			if differs = differs || said != ""; said != "" && fresh && !alone && one.Renewed.After(w.began) && !one.Began.After(w.began) {
+				split = said
 			}
 		}
 		if differs || !recorded {
@@ -102,7 +100,7 @@ func (w *Witness) Look(ctx context.Context, alone bool, topics []string) (split 
 		}
 		return nil
 	})
-	return own.Split, servicestate.UnlessUnprepared(err)
+	return split, servicestate.UnlessUnprepared(err)
 }
 
 func (r *relays) addTopics(topics []string, now time.Time) {
@@ -135,16 +133,11 @@ func (w *Witness) routes(topics []string) map[string]string {
 	return found
 }
 
-// Split returns what a relay has lately said of another that publishes elsewhere, or "". now is the store's time.
-func Split(ctx context.Context, st *roles.Store, now time.Time) (string, error) {
-	if st.Contracts == nil {
-		return "", nil
+// AgainstLast returns a sentence if the relay that has recorded its target last publishes to another broker, and otherwise "".
+func (w *Witness) AgainstLast(ctx context.Context) (string, error) {
+	all, _, err := relaysRecord.Read(ctx, w.Store)
+	if len(all.Targets) == 0 {
+		return "", servicestate.UnlessUnprepared(err)
 	}
-	all, _, err := relaysRecord.Read(ctx, st)
-	for _, one := range all.Targets {
-		if one.Split != "" && now.Sub(one.Renewed) < keepTarget {
-			return one.Split, nil
-		}
-	}
-	return "", servicestate.UnlessUnprepared(err)
+	return target{Broker: w.Sink.Broker(ctx)}.against(all.Targets[len(all.Targets)-1]), nil
 }

@@ -50,6 +50,16 @@ func (s *Sink) Broker(ctx context.Context) Broker {
 	return s.Name(ctx)
 }
 
+// CallIt adds the program's name for the broker to what the sink says.
+func (s *Sink) CallIt(name string) {
+	unnamed := *s
+	s.Name = func(ctx context.Context) Broker {
+		named := unnamed.Broker(ctx)
+		named.Name = name
+		return named
+	}
+}
+
 // Refusal returns why the sink could not send a message as it is, or nil.
 func (s *Sink) Refusal(message store.Message) error {
 	if s.Refuse == nil {

@@ -34,6 +34,8 @@ type DeferralConfig struct {
 	Limit, Concurrency int
 	// HoldKey means that a dead letter holds up the later messages of its ordering key.
 	HoldKey bool
+	// KeylessInOrder is as in [Service].
+	KeylessInOrder bool
 	// Deliver hands a deferred message to the entrance again, and blocks until it has an answer.
 	Deliver func(due store.Due) retrier.Answer
 	// LogFailure gets the error of a run whose message is deferred.
@@ -51,6 +53,7 @@ type Deferral struct {
 
 // NewDeferral returns the deferral of a subscription. The store must have the role [store.Deferring]. ctx is only for logging.
 func (c *Core) NewDeferral(ctx context.Context, config DeferralConfig) *Deferral {
+	config.KeylessInOrder = config.KeylessInOrder || c.service.KeylessInOrder
 	d := &Deferral{of: c, config: config}
 	d.retrier = retrier.New(retrier.Config{
 		Store: c.roles, Of: store.Retrier{Consumer: c.identity, Topic: config.Topic},
@@ -355,6 +358,9 @@ func (c *Core) deferFailed(ctx context.Context, d *delivery, event Event, err er
 	asked := event.Kind == EventUnavailable && dedup.DelayOf(err) > 0 && !errors.Is(err, store.ErrUnavailable) || isWaiting(err)
 	busy := event.Kind == EventBusy && d.verdict == dedup.Busy && d.busy.hold == briefHold && !d.turn.Behind && ctx.Err() == nil
 	if d.deferral == nil || d.isInLane() || d.due() == nil && d.origin.Raw == nil || d.lane == ([16]byte{}) || !counted && !asked && !busy {
+		return false
+	}
+	if d.deferral.config.KeylessInOrder && d.due() == nil && d.lanes() == nil && d.orderingKey() == "" && !isWaiting(err) { // any later message would pass it
 		return false
 	}
 	delay := c.paceOf(event, err).delay(d.deferral.NackDelay())

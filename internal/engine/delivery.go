@@ -19,8 +19,6 @@ type delivery struct {
 	publishes bool
 	// keyless means that it is a request which only wants a transaction.
 	keyless bool
-	// horizon is as in [Input].
-	horizon time.Duration
 	// accompanied means that the message is read beside others: in a batch, or while the one before it commits. suspect means that a
 	// process may have died while it was read.
 	accompanied, suspect bool
@@ -84,7 +82,8 @@ type delivery struct {
 }
 
 func (c *Core) newDelivery(in Input) *delivery {
-	d := &delivery{run: in.Run, message: in.Message, publishes: in.Publishes, horizon: in.Horizon, claim: c.blankClaim(), journal: journal{began: time.Now()}}
+	c.adoptHorizon(in)
+	d := &delivery{run: in.Run, message: in.Message, publishes: in.Publishes, claim: c.blankClaim(), journal: journal{began: time.Now()}}
 	d.busy.hold = c.config.BusyHold
 	d.id.Key, d.id.Fingerprint, d.stamp = in.Key, in.Fingerprint, in.Sent
 	if message := in.Message; message != nil {
@@ -100,10 +99,10 @@ func (d *delivery) isCall() bool { return d.message == nil }
 // blankClaim returns what all claims of the consumer have in common.
 func (c *Core) blankClaim() store.Claim {
 	if c.identity.Shadow { // it neither waits, nor ends a slow handler's transaction
-		return store.Claim{Consumer: c.identity, Isolation: c.config.Isolation}
+		return store.Claim{Consumer: c.claimant(), Isolation: c.level()}
 	}
 	return store.Claim{
-		Consumer: c.identity, Wait: c.config.Wait, Isolation: c.config.Isolation,
+		Consumer: c.claimant(), Wait: c.config.Wait, Isolation: c.level(),
 		// The handler's own deadline comes first; this frees the key if it ignores that.
 		IdleTimeout: c.config.HandlerTimeout + c.config.HandlerTimeout/4,
 	}

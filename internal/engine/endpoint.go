@@ -212,6 +212,9 @@ func (n *Endpoint) attempt(ctx context.Context, x *exchange) (*store.HeldRecord,
 func (n *Endpoint) take(ctx context.Context, x *exchange) (unit store.RecordUnit, held *store.HeldRecord, err error) {
 	ctx = n.storeDeadline.Within(ctx)
 	defer func() { n.noteStore(ctx, err) }()
+	if err := n.learnLevel(ctx, x.delivery); err != nil {
+		return nil, nil, err
+	}
 	claim := n.recordClaim(x.leasedDelivery)
 	if x.refusal != nil { // no handler runs
 		claim.Isolation = sql.LevelDefault

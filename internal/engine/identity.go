@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 
@@ -108,6 +109,9 @@ func (c *Core) deriveClaim(d *delivery, unread error) error {
 	if unread != nil {
 		return unread
 	}
+	if c.config.DigestsPayload {
+		d.id.Fingerprint = PayloadFingerprint(d.message.Payload)
+	}
 	d.claim.Fingerprint = d.id.Fingerprint
 	if err := c.recordType(d); err != nil {
 		return fmt.Errorf("type: %w", err)
@@ -149,7 +153,7 @@ func (c *Core) setCanonicalKey(d *delivery, key dedup.Key) (err error) {
 
 // recordType adds the type of a message, if it has one, and its handler to the fingerprint of its claim.
 func (c *Core) recordType(d *delivery) (err error) {
-	onlyName := d.id.Hook == CommandHook && !c.config.HasFingerprint
+	onlyName := d.id.Hook == CommandHook && !c.config.HasFingerprint && !c.config.DigestsPayload
 	if onlyName {
 		if d.claim.Fingerprint, err = nameFingerprint("command", d.id.Type); err != nil {
 			return err
@@ -169,6 +173,16 @@ func (c *Core) recordType(d *delivery) (err error) {
 		return err
 	}
 	return c.moveToTypedKey(d)
+}
+
+// PayloadFingerprint is the fingerprint of a message for which the program has chosen none.
+//
+// Invariant: fingerprints are stored, so this never changes.
+func PayloadFingerprint(payload []byte) dedup.Fingerprint {
+	sum, stored := sha256.Sum256(payload), [1 + sha256.Size]byte{typedPrefix[0]} // that is the version of all fingerprints
+	copy(stored[1:], sum[:])
+	fingerprint, _ := dedup.FingerprintFrom(stored[:]) // it has the right length
+	return fingerprint
 }
 
 // nameFingerprint is the default fingerprint of a handler or a command.

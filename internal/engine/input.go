@@ -24,7 +24,7 @@ type Input struct {
 	Sent time.Time
 	// Publishes means that a router publishes what the handler returns, or the handler around a call.
 	Publishes bool
-	// Horizon is how long the topic keeps its messages, if that is known and nobody has compared it with the retention yet.
+	// Horizon is how long the topic keeps its messages, or zero if that is unknown.
 	Horizon time.Duration
 
 	// Unwritten is for a leased call that answers for its own retries, as the run of a job does. If the writes of Settle are rolled back

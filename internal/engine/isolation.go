@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -22,6 +23,35 @@ func CheckIsolation(st *roles.Store, level sql.IsolationLevel) error {
 	}
 	if level > st.Bounds().Isolation {
 		return fmt.Errorf("Isolation: the store does not promise %v (store.Bounded): %w; write what must not change, or use Postgres", level, errors.ErrUnsupported)
+	}
+	return nil
+}
+
+// level returns that of the handler's transactions, as far as it is known.
+func (c *Core) level() sql.IsolationLevel {
+	if learned := sql.IsolationLevel(c.defaultLevel.Load()); learned > sql.LevelReadCommitted {
+		return learned
+	}
+	return c.config.Isolation
+}
+
+// learnLevel gives deliveries the database's default level, unless the program has chosen one. Only its first success asks the store.
+func (c *Core) learnLevel(ctx context.Context, deliveries ...*delivery) error {
+	if c.config.Isolation != sql.LevelDefault || c.roles.Isolating == nil {
+		return nil
+	}
+	if c.defaultLevel.Load() == 0 {
+		var level sql.IsolationLevel
+		if err := c.ask(ctx, func(ctx context.Context) (err error) {
+			level, err = c.roles.Isolating.DefaultIsolation(ctx)
+			return err
+		}); err != nil {
+			return err
+		}
+		c.defaultLevel.Store(int32(level)) //nolint:gosec // there are eight levels
+	}
+	for _, d := range deliveries {
+		d.claim.Isolation = cmp.Or(d.claim.Isolation, c.level())
 	}
 	return nil
 }

@@ -311,18 +311,15 @@ func TestDrop_HoldsOnlyForMessagesFromBeforeIt(t *testing.T) {
 	}
 }
 
-func TestObserved_MessagesAreDuplicatesUpToThreeMinutesAfterTheLastReport(t *testing.T) {
-	for _, c := range []struct {
-		after   time.Duration
-		undated bool
-		runs    int
-	}{{3*time.Minute - instant, false, 1}, {3 * time.Minute, false, 2}, {63 * time.Minute, true, 1}, {63*time.Minute + instant, true, 2}} {
+func TestObserved_MessagesAreDuplicatesForAsLongAsTheirClaimsAreKept(t *testing.T) {
+	t.Parallel()
+	for _, undated := range []bool{false, true} {
 		onEach(t, single|leased, func(b *bed) {
 			b.send(message{id: "a"})
 			b.with(enforces)
-			b.wait(c.after)
-			b.send(message{id: "a", undated: c.undated})
-			require.Equal(b.t, c.runs, b.runsOf("a"), "%+v", c)
+			b.wait(retention - time.Minute)
+			b.send(message{id: "a", undated: undated})
+			require.Equal(b.t, 1, b.runsOf("a"), "undated: %v", undated)
 		}, observes)
 	}
 }

@@ -114,7 +114,7 @@ func (c *Transactional) wasSent(ctx context.Context, of *rebuild.Lineage, d *del
 		return true, nil
 	}
 	name := digest("oncebox lineage 1", of.Root)
-	claim.Consumer = c.identity
+	claim.Consumer = c.claimant()
 	claim.ID, _ = dedup.NewClaimID(hex.EncodeToString(name[:]), d.key) // likewise
 	held, err := c.store.ClaimAlso(ctx, claim)
 	if held != nil && !held.Record.Status.Terminal() {
@@ -130,7 +130,7 @@ func (c *Transactional) wasSent(ctx context.Context, of *rebuild.Lineage, d *del
 func (c *Transactional) leaveSigns(ctx context.Context, all []rebuild.Unfinished, d *delivery) error {
 	for _, one := range all {
 		for _, letter := range one.Letters {
-			if _, err := c.store.ClaimAlso(ctx, store.Claim{ID: rebuild.SignOf(letter), Consumer: c.identity, Scope: d.claim.Scope}); err != nil {
+			if _, err := c.store.ClaimAlso(ctx, store.Claim{ID: rebuild.SignOf(letter), Consumer: d.claim.Consumer, Scope: d.claim.Scope}); err != nil {
 				return err
 			}
 		}

@@ -13,12 +13,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// A message that was handled in observe mode may be redelivered after the switch to Enforce. So one whose timestamp is from the
-// time of observing is compared with its shadow claim. Later ones are not: the key that was on trial may have been wrong.
-
-// undatedWithin is how long after the last observer a message is compared whose timestamp is missing or in the future. It is ample for
-// a deployment, and for the redelivery of what the observer had not acked.
-const undatedWithin = time.Hour
+// A message that was handled in observe mode may return after the switch to Enforce. So messages are compared with their shadow claims
+// for as long as those are kept, unless the key that was on trial has visibly changed.
 
 // observers is what a consumer knows of the processes that have run under its name in observe mode.
 type observers struct {
@@ -45,6 +41,9 @@ func (c *Core) observedUntil(ctx context.Context) (time.Time, error) {
 	defer cancel()
 	reports, err := c.roles.ReportFinder.FindReports(ctx, c.config.Name, store.ReportsCurrent)
 	for _, one := range reports {
+		if trial := one.Settings.Key; trial != "" && c.config.KeyText != "" && trial != c.config.KeyText {
+			continue
+		}
 		if until := one.At.Add(2*reportEvery + age.Skew); one.Consumer.Shadow && until.After(o.until) {
 			o.until = until
 		}
@@ -74,7 +73,7 @@ func (c *Core) shadowOf(ctx context.Context, d *delivery) (shadow store.Claim, m
 		return shadow, false, nil
 	}
 	until, doubt := c.observedUntil(ctx)
-	if undated := d.stamp.IsZero() || time.Until(d.stamp) > age.Skew; undated && time.Since(until) <= undatedWithin || !undated && d.stamp.Before(until) {
+	if !until.IsZero() && (time.Since(until) <= c.retention() || !d.stamp.IsZero() && d.stamp.Before(until)) {
 		doubt = nil
 	} else if doubt == nil {
 		return shadow, false, nil
@@ -86,10 +85,10 @@ func (c *Core) shadowOf(ctx context.Context, d *delivery) (shadow store.Claim, m
 	return shadow, err == nil, doubt
 }
 
-// yieldsTo reports whether an observer has handled the message, or is doing so. It then sets the verdict.
+// yieldsTo reports whether an observer has handled a message with this key, or is doing so. It then sets the verdict.
 func (c *Core) yieldsTo(ctx context.Context, d *delivery, shadow *store.Held) bool {
 	verdict := c.decide(ctx, d, shadow.Record, shadow.Now)
-	if verdict != dedup.Replay && verdict != dedup.Busy {
+	if verdict != dedup.Replay && verdict != dedup.Busy && (verdict != dedup.KeyReused || shadow.Record.Status == dedup.Failed) {
 		return false
 	}
 	d.verdict, d.turn = verdict, store.Turn{}

@@ -103,6 +103,6 @@ func (l *Leased) releaseLate(ctx context.Context, one *owedRelease) error {
 	if err != nil || held == nil || !held.Silent || held.Holder != one.holder {
 		return err
 	}
-	lease := store.RecordLease{ClaimID: one.claim, Consumer: l.identity, Holder: one.holder, LockVersion: held.Record.LockVersion, Generation: held.Record.Generation}
+	lease := store.RecordLease{ClaimID: one.claim, Consumer: l.claimant(), Holder: one.holder, LockVersion: held.Record.LockVersion, Generation: held.Record.Generation}
 	return l.store.ReleaseRecord(ctx, lease, one.ended)
 }

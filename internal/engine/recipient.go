@@ -18,9 +18,9 @@ import (
 // second handler may turn up at any time, so without Config.Fingerprint every claim records its handler, in one of
 // two forms:
 //
-//   - A [typedFingerprint], which has no type if the message has none. It matches any fingerprint that is set later.
-//   - The [nameFingerprint] of the handler, for a message without a type where there may be several handlers. Records
-//     have this form since v0.2.0.
+//   - A [typedFingerprint], which has no type if the message has none, and no content under NoFingerprint.
+//   - The [nameFingerprint] of the handler, under NoFingerprint, for a message without a type where there may be several
+//     handlers. Records have this form since v0.2.0.
 
 // Recipient is the router's handler that has received a message of a leased consumer. The zero value stands for none.
 type Recipient struct {
@@ -86,17 +86,19 @@ func (l *Leased) doubtNamesake(e *leasedDelivery, held *store.HeldRecord) {
 	}
 }
 
-// recordsHandler reports whether the handler's name stands in for the delivery's fingerprint.
+// recordsHandler reports whether the handler's name is a part of the delivery's fingerprint.
 func (c *Core) recordsHandler(d *delivery) bool {
 	return d.to.Name != "" && !c.config.HasFingerprint
 }
 
 // handlerFingerprint returns the fingerprint that records the handler of a message without a type.
 func (d *delivery) handlerFingerprint() (dedup.Fingerprint, error) {
-	if d.to.Several || d.to.PerMessage { // such handlers are found one by one, also by other processes
+	if (d.to.Several || d.to.PerMessage) && !d.id.Fingerprint.Declared() { // such handlers are found one by one, also by other processes
 		return nameFingerprint("handler", d.to.Name)
 	}
-	return newHandlerFingerprint(d.key, d.to.Name).fingerprint()
+	parts := newHandlerFingerprint(d.key, d.to.Name)
+	parts.content = contentOf(d.id.Fingerprint)
+	return parts.fingerprint()
 }
 
 // isOfOwnHandler reports whether a claim's fingerprint records the delivery's handler, or one that has the same wrapped

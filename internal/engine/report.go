@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/horizon"
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
@@ -40,9 +40,8 @@ type reports struct {
 	settings store.Settings // without the fields that come from deliveries
 	since    time.Time
 
-	outlived atomic.Bool                    // it has warned that the topic keeps messages longer
-	stored   atomic.Bool                    // the store has taken one
-	latest   atomic.Pointer[store.Settings] // of the one report that may be retried
+	stored atomic.Bool                    // the store has taken one
+	latest atomic.Pointer[store.Settings] // of the one report that may be retried
 
 	next    atomic.Int64 // when the next is due, as time.Duration after since
 	braked  atomic.Int64 // when a delivery last found a brake on, likewise; 0 for not since one has ended
@@ -55,11 +54,15 @@ func newReports(config Config) *reports {
 	for _, name := range slices.Sorted(maps.Keys(config.Types)) {
 		types = append(types, name+"\t"+config.Types[name])
 	}
+	var trialKey string
+	if config.Mode == dedup.Observe {
+		trialKey = config.KeyText
+	}
 	return &reports{since: time.Now(), settings: store.Settings{
-		Path: "transactional", Front: config.Front, Retention: config.Retention, Horizon: config.Horizon,
+		Path: "transactional", Front: config.Front, Horizon: config.Horizon,
 		HandlerTimeout: config.HandlerTimeout, Concurrency: config.Concurrency,
 		StableTime: config.TimedKeys, Fingerprint: config.HasFingerprint,
-		Types: strings.Join(types, "\n"),
+		Types: strings.Join(types, "\n"), Key: trialKey,
 	}}
 }
 
@@ -113,16 +116,11 @@ func (c *Core) report(ctx context.Context, d *delivery) {
 	if outage && r.stored.Load() || !r.next.CompareAndSwap(due, int64(now+reportEvery)) {
 		return
 	}
-	if keeps := d.horizon; keeps >= c.config.Retention && !r.outlived.Swap(true) {
-		c.config.Logger.WarnContext(ctx, "the topic keeps messages for longer than their claims", "consumer", c.config.Name, "keeps", horizon.Text(keeps),
-			"retention", c.config.Retention.String(), "risk", "older messages can't be recognised if they are replayed; see Config.Expired",
-			"next", "raise Config.Retention, or lower the topic's")
-	}
 	settings, front := r.settings, "calls"
 	if !d.isCall() {
 		front = "messages"
 	}
-	settings.Front, settings.Broker = cmp.Or(settings.Front, front), d.source
+	settings.Front, settings.Broker, settings.Retention = cmp.Or(settings.Front, front), d.source, c.retention()
 	settings.Topics, settings.Braking = c.config.Topics(), r.braking()
 	settings.Fingerprint = settings.Fingerprint || d.comparesContent()
 	r.latest.Store(&settings)
@@ -167,7 +165,7 @@ func (c *Core) retryReport(settings *store.Settings, asOf, after time.Duration) 
 func (c *Core) sendReport(ctx context.Context, settings store.Settings, asOf, timeout time.Duration) error {
 	r := c.reports
 	oldest, slowest := r.oldest.Swap(0), r.slowest.Swap(0)
-	report := store.Report{Process: process(), Consumer: c.identity, Clock: time.Now(), Slowest: time.Duration(slowest), Settings: settings}
+	report := store.Report{Process: process(), Consumer: c.claimant(), Clock: time.Now(), Slowest: time.Duration(slowest), Settings: settings}
 	if oldest != 0 {
 		report.Stamp = time.UnixMicro(oldest).Add(asOf) // idle time between messages is not lag
 	}

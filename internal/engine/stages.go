@@ -22,6 +22,12 @@ func allStages() []stage {
 			batch:  (*Transactional).redeliverSingly,
 			leased: (*Leased).endIfCutOff,
 		},
+		{ // The isolation level of the database is not known yet.
+			when: beforeClaim,
+			holds: func(c *Transactional, ctx context.Context, b *batch, _ store.Batch) (bool, error) {
+				return false, c.learnLevel(ctx, b.all...)
+			},
+		},
 		{ // The store has lost writes, and no operator has answered yet.
 			when:   beforeClaim,
 			leased: (*Leased).endIfGoneBack,

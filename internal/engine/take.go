@@ -50,7 +50,7 @@ func (l *Leased) claim(ctx context.Context, e *leasedDelivery) (o *owned, held *
 	if l.foreign(e, held) {
 		return nil, held, ErrForeignKey
 	}
-	if e.relied {
+	if e.relied || l.keepsRecords() {
 		held.Record.ExpiresAt = time.Time{}
 	}
 	e.verdict = l.decide(ctx, e.delivery, standingOf(held), held.Now)

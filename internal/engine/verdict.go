@@ -166,7 +166,9 @@ func (c *Core) decide(ctx context.Context, d *delivery, held dedup.Record, now t
 	case c.recordsHandler(d):
 		otherHandler = held.Fingerprint.Declared() && !d.isOfOwnHandler(held.Fingerprint)
 		d.heldByOther = otherHandler
-		mine.content = [16]byte{} // at most the handler's name
+		if !c.config.DigestsPayload || !theirs.hasHandler() && (!otherHandler || !held.Status.Terminal()) { // a content is at most a handler's name
+			mine.content = [16]byte{}
+		}
 	case !theirs.hasHandler() && d.isOfOwnHandler(held.Fingerprint): // it was stored without Config.Fingerprint
 		theirs.content = [16]byte{}
 	}
@@ -201,12 +203,15 @@ func (d *delivery) isSameType(theirs typedFingerprint) bool {
 }
 
 // hadFingerprint reports whether another deployment gives a delivery's message the fingerprint of a claim, or has given it that
-// when it deferred it.
+// when it deferred it. One that has chosen no fingerprint has stored the digest of the payload.
 func hadFingerprint(ctx context.Context, d *delivery, held dedup.Fingerprint) bool {
 	if due := d.due(); due != nil && deferredID(due.Deferred, held) == due.ID {
 		return true
 	}
 	theirs, _ := splitFingerprint(held)
+	if !d.isCall() && contentOf(PayloadFingerprint(d.message.Payload)) == theirs.content {
+		return true
+	}
 	return d.id.Typed != nil && slices.ContainsFunc(d.id.Typed.OtherFingerprints(ctx), func(other dedup.Fingerprint) bool {
 		return contentOf(other) == theirs.content
 	})

@@ -66,7 +66,7 @@ func (l *Leased) applyVersion(ctx context.Context, e *leasedDelivery, held *stor
 			return err
 		}
 		unit, _, err := l.store.Begin(ctx, store.Claim{
-			ID: dedup.NamespacedID(e.claim.ID, "oncebox version"), Consumer: l.identity, Scope: e.claim.Scope,
+			ID: dedup.NamespacedID(e.claim.ID, "oncebox version"), Consumer: e.claim.Consumer, Scope: e.claim.Scope,
 			Entity: e.claim.Entity, Version: e.claim.Version, IdleTimeout: e.claim.IdleTimeout,
 		})
 		if err != nil || unit == nil { // another duplicate does it

@@ -51,24 +51,27 @@ func Original(metadata map[string]string, messageID string) string {
 // longestOriginal leaves out a value that would make the header too large.
 const longestOriginal = 255
 
-// AsOriginal returns the metadata from which a consumer reads the key of a copy that was redriven for it: that of the first delivery
-// is put back. It returns nil for any other message.
-func AsOriginal(metadata map[string]string, messageID, consumer string) map[string]string {
+// AsOriginal returns the metadata and the ID from which a consumer reads the key of a copy that was redriven for it: those of the first
+// delivery are put back. The outbox gives an ID to the copy of a message that had none. The metadata is nil for any other message.
+func AsOriginal(metadata map[string]string, messageID, consumer string) (original map[string]string, originalID string) {
 	if metadata[Redrive] == "" {
-		return nil
+		return nil, ""
 	}
 	sent := ParseCopy(metadata[Redrive])
-	if sent.Original == "" || sent.Consumer != consumer || !sent.isOf(messageID) {
-		return nil
+	if sent.Consumer != consumer || !sent.isOf(messageID) {
+		return nil, ""
 	}
 	kept, _ := url.ParseQuery(sent.Original) // what can't be read stays as it is
-	original := maps.Clone(metadata)
+	original = maps.Clone(metadata)
 	for _, name := range identifying {
 		if kept.Has(name) {
 			original[name] = kept.Get(name)
 		}
 	}
-	return original
+	if sent.ID == "" {
+		return original, ""
+	}
+	return original, messageID
 }
 
 // IsOfDelivery reports whether brokers, sinks or redrives add this metadata to describe one delivery, so that it

@@ -2,6 +2,7 @@ package headers
 
 import (
 	"context"
+	"maps"
 	"slices"
 )
 
@@ -10,6 +11,20 @@ const OnWire = "oncebox_wire"
 
 // Tombstone with the value "true" marks a Kafka record whose value is null, since no store keeps nil apart from empty.
 const Tombstone = "kafka_tombstone"
+
+// WasNil is the value of [Tombstone] with which the outbox tells a nil payload from an empty one. The relay removes it.
+const WasNil = "nil"
+
+// MarkNil returns the headers with which a message is appended. A message with a key and a nil payload deletes that key on Kafka. A
+// redriven copy has the headers of its original.
+func MarkNil(from map[string]string, key string, payload []byte) map[string]string {
+	if payload != nil || key == "" || from[Tombstone] != "" || from[Redrive] != "" {
+		return from
+	}
+	marked := map[string]string{Tombstone: WasNil}
+	maps.Insert(marked, maps.All(from))
+	return marked
+}
 
 // The brokers of a [Wire].
 const (

@@ -13,6 +13,15 @@ import (
 // Forever is the horizon of a topic that keeps messages without a time limit.
 const Forever time.Duration = math.MaxInt64
 
+// UntilAcked is the horizon of a queue that deletes what is acked. For [With], zero means that the horizon is unknown.
+const UntilAcked time.Duration = 1
+
+// Indefinite is the retention of claims whose messages have no known horizon. No sweeper deletes such claims.
+const Indefinite = 100 * 365 * 24 * time.Hour
+
+// Outlast returns a retention that keeps claims for a day longer than their messages can return.
+func Outlast(horizon time.Duration) time.Duration { return min(horizon, Indefinite) + 24*time.Hour }
+
 // Text returns a horizon as the end of the sentence "it keeps messages".
 func Text(of time.Duration) string {
 	if of == Forever {

@@ -9,6 +9,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/contract"
+	"github.com/oncebox/oncebox/internal/engine"
 )
 
 // A processor of Watermill's package cqrs decodes its messages itself, so its consumers have no dispatcher.
@@ -76,8 +77,13 @@ func KeyByType(config *consumer.Config, versions bool) {
 		}
 	}
 	if config.Fingerprint == nil {
+		settings := &Settings{Config: *config}
+		config.NoFingerprint = false
 		config.Fingerprint = func(msg *message.Message) (dedup.Fingerprint, error) {
 			found, _ := msg.Context().Value(decodedKey{}).(typedValue)
+			if found.digestsPayload(settings) {
+				return engine.PayloadFingerprint(msg.Payload), nil
+			}
 			return found.fingerprint(name, found.value)
 		}
 	}

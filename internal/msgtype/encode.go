@@ -39,6 +39,9 @@ func (all *Registry) Encode(value any) (*message.Message, error) {
 	if k.name != "" {
 		msg.Metadata.Set(NameMetadata, k.name)
 	}
+	if found, borrows := all.borrowed.Load(k.of); borrows {
+		k, _ = found.(*Type)
+	}
 	order := k.order
 	if order == nil {
 		order = k.key
@@ -80,12 +83,6 @@ func (all *Registry) MayLackTenant(orderingKey string) bool {
 		}
 	}
 	return false
-}
-
-// HasOrder reports whether the type of a value has an ordering key of its own.
-func (all *Registry) HasOrder(value any) bool {
-	pointer, err := PointerTo(value)
-	return err == nil && all.Of(pointer.Type()).order != nil
 }
 
 // IsStill reports whether a value that a handler may have changed is the one that was decoded into a pointer, and not that of another

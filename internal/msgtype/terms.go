@@ -36,6 +36,7 @@ func (d *Dispatcher) KeepSpellings(own *contract.Contract) {
 			r.Type = r.respelled(stored)
 		}
 	}
+	_ = d.shareOrder() // NewDispatcher has returned its error
 	d.completeTerms()
 }
 

@@ -25,3 +25,14 @@ func Of(ctx context.Context) *Run {
 	run, _ := ctx.Value(key{}).(*Run)
 	return run
 }
+
+// leasedKey is in the context since a handle of Joined gets nothing else of a leased handler.
+type leasedKey struct{}
+
+// WithLeased returns the context of a leased handler in observe mode, of which nothing may be refused.
+func WithLeased(ctx context.Context) context.Context {
+	return context.WithValue(ctx, leasedKey{}, true)
+}
+
+// IsLeased reports whether ctx is from [WithLeased].
+func IsLeased(ctx context.Context) bool { return ctx.Value(leasedKey{}) != nil }

@@ -101,8 +101,6 @@ func ForNeed(need triage.Need) NeedAdvice {
 			"Its record has the error. It is retried until what it needs is back."},
 		triage.JobFailed: {failedRuns, rerun,
 			"Its record has the error. Once the cause is fixed, " + runsAgain + " runs it again."},
-		triage.SplitOutbox: {Inspect{View: ViewOutbox}, nil,
-			"Any relay takes any message, so some go astray. Give each program a schema of its own, or all relays the same sink."},
 		triage.NoRelay: {Inspect{View: ViewOutbox}, nil,
 			"Nothing is published, and nothing is lost. Start the service that runs the relay, or schedule the call of its function."},
 		triage.SlowOutbox: {Inspect{View: ViewOutbox}, nil,

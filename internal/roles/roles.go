@@ -4,6 +4,7 @@ package roles
 import (
 	"cmp"
 	"context"
+	"database/sql"
 
 	"github.com/oncebox/oncebox/internal/metered"
 	"github.com/oncebox/oncebox/internal/rounds"
@@ -77,6 +78,7 @@ type Store struct {
 	Encrypting store.Encrypting
 	Limited    store.Limited
 	Bounded    store.Bounded
+	Isolating  Isolating
 	OnSQL      store.OnSQL
 
 	// Roles for which package store has no name.
@@ -97,6 +99,12 @@ type Store struct {
 	NoTransactions bool
 	// Narrowed means that roles are hidden on purpose, so that their lack deserves no warning; see [Store.Narrow].
 	Narrowed bool
+}
+
+// Isolating is the role of a store whose database has a default isolation level.
+type Isolating interface {
+	// DefaultIsolation returns the level of a transaction that asks for none, which is at least read committed.
+	DefaultIsolation(ctx context.Context) (sql.IsolationLevel, error)
 }
 
 // Of returns the roles of st, which may be nil. For a wrapper that embeds a [Carrier], they are the carried ones.
@@ -159,6 +167,7 @@ func Of(st any) *Store {
 	s.Encrypting, _ = st.(store.Encrypting)
 	s.Limited, _ = st.(store.Limited)
 	s.Bounded, _ = st.(store.Bounded)
+	s.Isolating, _ = st.(Isolating)
 	s.OnSQL, _ = st.(store.OnSQL)
 	s.Clock, _ = st.(Clock)
 	s.Checker, _ = st.(Checker)
@@ -189,7 +198,7 @@ func (c Carrier) carried() *Store { return c.roles }
 func (s *Store) Narrow(view any) *Store {
 	narrow := *Of(view)
 	narrow.Narrowed = true
-	narrow.Bounded, narrow.NoTransactions = s.Bounded, s.NoTransactions
+	narrow.Bounded, narrow.Isolating, narrow.NoTransactions = s.Bounded, s.Isolating, s.NoTransactions
 	narrow.Contracts, narrow.Lifecycle = s.Contracts, s.Lifecycle
 	narrow.Distrusting, narrow.Housed = s.Distrusting, s.Housed
 	narrow.Sagas = cmp.Or(narrow.Sagas, s.Sagas) // only a store with sagas can hold a restore open

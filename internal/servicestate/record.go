@@ -26,6 +26,7 @@ const (
 	NameOutset     = " outset "
 	NameStanding   = " standing "
 	NameLoop       = " loop "
+	NameGuessed    = " guessed "
 )
 
 // subjects name the records in the error of a read.

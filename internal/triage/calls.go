@@ -41,11 +41,10 @@ func OutboxOf(ctx context.Context, st *roles.Store) (state store.OutboxState, la
 	return state, lapse, err
 }
 
-// FindCalls is [CountCalls], once Whole and Outbox are set. Of several relays, it finds out whether they publish to one place.
+// FindCalls is [CountCalls], once Whole and Outbox are set.
 func (f *Facts) FindCalls(ctx context.Context, st *roles.Store) (err error) {
 	if f.Outbox.Relays > 1 {
-		f.split, err = destination.Split(ctx, st, f.Whole.Now)
-		return err
+		return nil
 	}
 	f.lapse, err = CountCalls(ctx, st, &f.Outbox)
 	return err

@@ -42,7 +42,6 @@ type Facts struct {
 	backup  servicestate.Backup
 	traffic servicestate.Traffic
 	lapse   Lapse
-	split   string // how two relays differ
 }
 
 // Store is what [Gather] needs. It also asks for [store.DeferralReader], [store.Staleness], [store.ReportFinder],

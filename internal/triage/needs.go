@@ -117,9 +117,6 @@ func alive(now time.Time, report store.Reported) bool { return now.Sub(report.At
 
 func (f Facts) ofOutbox() []Need {
 	needs := slices.Concat(DeadMessages.counted("relay", f.Outbox.Dead, time.Time{}), BlockedMessages.counted("relay", f.Blocked, f.BlockedAt))
-	if f.split != "" {
-		needs = append(needs, SplitOutbox.state("outbox", time.Time{}, f.split))
-	}
 	switch oldest := f.Outbox.Oldest(); {
 	case f.Outbox.Relays == 0 && NoRelay.exceeded(oldest):
 		needs = append(needs, NoRelay.state("outbox", f.Whole.Now.Add(-oldest), Age(oldest)))

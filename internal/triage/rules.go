@@ -43,7 +43,6 @@ const (
 	JobHanging      Kind = "job_hanging"
 	JobRetrying     Kind = "job_retrying"
 	JobFailed       Kind = "job_failed"
-	SplitOutbox     Kind = "relays_differ"
 	NoRelay         Kind = "no_relay"
 	SlowOutbox      Kind = "slow_outbox"
 	BlockedMessages Kind = "parked_messages"
@@ -187,9 +186,6 @@ var Rules = []Rule{{
 }, {
 	Kind: JobFailed, says: "its last run has failed",
 	Alert: jobAlert, Runbook: "jobs",
-}, {
-	Kind: SplitOutbox, says: "%s", Urgent: true,
-	Alert: generalAlert, Runbook: "relays-that-differ",
 }, {
 	Kind: NoRelay, says: "messages wait for %s, and no relay is alive", Urgent: true, Passing: true,
 	Alert: "OnceboxRelayMissing", Runbook: "relay-behind",

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
@@ -57,16 +58,37 @@ INSERT INTO oncebox.outbox_delayed (bucket, message_id, topic, ordering_key, hea
 SELECT $1, $2, $3, $4, $5, $6, oncebox.clock() + make_interval(secs => delay.seconds)
 FROM (SELECT set_config('oncebox_outbox.delay', $7::float8::text, true)::float8 AS seconds OFFSET 0) AS delay`
 
+// appendStaged stores a message that the trigger of migration 14 moves into the outbox at COMMIT. Its place is then after those of all
+// transactions that this one has waited for.
+const appendStaged = `
+INSERT INTO oncebox.outbox_staged (bucket, message_id, topic, ordering_key, headers, payload)
+VALUES ($1, $2, $3, $4, $5, $6)`
+
+// enterStaged moves the staged messages into the outbox now, and later ones at once. That precedes what may end writing.
+const enterStaged = `SET CONSTRAINTS oncebox.outbox_staged_enters_at_commit IMMEDIATE`
+
 // lockOrderingKey serializes transactions that append under the same key.
 const lockOrderingKey = `SELECT pg_advisory_xact_lock($1)`
 
-// appendSteps store the messages in their order.
-func (l *ledger) appendSteps(messages []store.Message) []step {
+// appendSteps store messages ahead of their COMMIT, in their order. enter is for a transaction that may become read-only.
+func (l *ledger) appendSteps(messages []store.Message, enter bool) []step {
 	steps := l.lockSteps(messages)
-	for _, one := range messages {
-		steps = append(steps, l.appendStep(one))
+	for _, message := range messages {
+		steps = append(steps, l.stageStep(message))
+	}
+	if enter {
+		steps = append(steps, step{sql: l.sql.enterStaged})
 	}
 	return steps
+}
+
+// stageStep stores a message ahead of its COMMIT.
+func (l *ledger) stageStep(message store.Message) step {
+	next := l.appendStep(message)
+	if message.Delay <= 0 {
+		next.sql = l.sql.appendStaged
+	}
+	return next
 }
 
 // lockSteps come before all messages.
@@ -203,7 +225,7 @@ func (a txAppender) Append(ctx context.Context, messages ...store.Message) error
 	if err := a.ledger.encrypt(messages); err != nil {
 		return err
 	}
-	if err := sendSteps(ctx, a.tx, a.ledger.appendSteps(messages)); err != nil {
+	if err := sendSteps(ctx, a.tx, a.ledger.appendSteps(messages, false)); err != nil {
 		return fmt.Errorf("append to outbox: %w", a.ledger.explain(err))
 	}
 	return nil
@@ -214,6 +236,7 @@ func withIDs(messages []store.Message) []store.Message {
 	messages = slices.Clone(messages)
 	for i := range messages {
 		messages[i].ID = cmp.Or(messages[i].ID, dedup.RandomMessageID())
+		messages[i].Headers = headers.MarkNil(messages[i].Headers, messages[i].Key, messages[i].Payload)
 	}
 	if len(messages) < 2 {
 		return messages
@@ -250,14 +273,14 @@ func (s *SQLStore) Append(ctx context.Context, messages ...store.Message) error 
 		if len(added) > 0 {
 			tx.observed.watch.Published()
 			detachMessages(added)
-			tx.postponed = append(tx.postponed, func(ctx context.Context) error { return s.appendNow(ctx, tx.Tx, added) })
+			tx.postponed = append(tx.postponed, func(ctx context.Context) error { return s.appendNow(ctx, tx.Tx, added, s.isCareful(tx)) })
 		}
 		return nil
 	}
 	if err := tx.stillOpen(ctx); err != nil {
 		return err
 	}
-	return tx.mustHaveRun(tx.roles.asStore(ctx, tx, func() error { return s.appendNow(ctx, tx.Tx, added) }))
+	return tx.mustHaveRun(tx.roles.asStore(ctx, tx, func() error { return s.appendNow(ctx, tx.Tx, added, s.isCareful(tx)) }))
 }
 
 // Tx returns an Appender for tx, which may be your own transaction or a handler's; see [Store.Tx].
@@ -276,9 +299,9 @@ func (a sqlTxAppender) Append(ctx context.Context, messages ...store.Message) er
 		return err
 	}
 	if handlers, is := ctx.Value(sqlTxKey{}).(*handlerTx); is && a.store.joins() { // a.tx may be a savepoint in it
-		return a.store.appendNow(ctx, a.tx, handlers.assign(ctx, messages))
+		return a.store.appendNow(ctx, a.tx, handlers.assign(ctx, messages), a.store.isCareful(handlers))
 	}
-	return a.store.appendNow(ctx, a.tx, withIDs(messages))
+	return a.store.appendNow(ctx, a.tx, withIDs(messages), false)
 }
 
 // assign gives messages the IDs that they have in each run of the handler.
@@ -289,11 +312,11 @@ func (t *handlerTx) assign(ctx context.Context, messages []store.Message) []stor
 	return rebuild.Assign(ctx, &t.outgoing.ids, messages)
 }
 
-func (s *SQLStore) appendNow(ctx context.Context, tx *sql.Tx, messages []store.Message) error {
+func (s *SQLStore) appendNow(ctx context.Context, tx *sql.Tx, messages []store.Message, enter bool) error {
 	if err := s.encrypt(messages); err != nil {
 		return err
 	}
-	for _, one := range s.appendSteps(messages) {
+	for _, one := range s.appendSteps(messages, enter) {
 		if _, err := tx.ExecContext(ctx, one.sql, one.args...); err != nil {
 			return fmt.Errorf("append to outbox: %w", s.explain(err))
 		}
@@ -309,7 +332,7 @@ func (l *ledger) appendOn(ctx context.Context, on db.Session, message store.Mess
 			return fmt.Errorf("append to outbox: %w", err)
 		}
 	}
-	for _, one := range l.appendSteps(messages) {
+	for _, one := range append(l.lockSteps(messages), l.appendStep(messages[0])) {
 		if _, err := on.Exec(ctx, one.sql, one.args); err != nil {
 			return fmt.Errorf("append to outbox: %w", err)
 		}

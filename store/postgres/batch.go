@@ -196,7 +196,7 @@ func (b *batch) Context(parent context.Context, claim int) context.Context {
 		parent = b.holder.stoppable(parent)
 	}
 	b.ownLock.watchBatch(parent, &b.store.ledger, b.use, b.claims[claim].ID)
-	b.shared.handlers[claim].noteHandler(parent, b.use)
+	b.shared.handlers[claim].noteHandler(parent)
 	return context.WithValue(b.watch(parent, &b.shared.signs), txKey{}, &b.shared.handlers[claim])
 }
 

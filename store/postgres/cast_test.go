@@ -235,14 +235,18 @@ func (r *recorder) TraceBatchQuery(_ context.Context, _ *pgx.Conn, data pgx.Trac
 }
 func (*recorder) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBatchEndData) {}
 
-// playing is a store of a role that has rights for what it is named after.
-func playing(t *testing.T, db *pgtest.DB, role string, by *recorder) *postgres.Store {
-	t.Helper()
-	pool := db.PoolFor(role, func(config *pgxpool.Config) {
+// poolOf returns a pool of a role, whose statements are recorded.
+func poolOf(db *pgtest.DB, role string, by *recorder) *pgxpool.Pool {
+	return db.PoolFor(role, func(config *pgxpool.Config) {
 		config.ConnConfig.RuntimeParams["role"] = role
 		config.ConnConfig.Tracer = by
 	})
-	st, err := postgres.New(pool, postgres.Config{Schema: db.Schema})
+}
+
+// playing is a store of a role that has rights for what it is named after.
+func playing(t *testing.T, db *pgtest.DB, role string, by *recorder) *postgres.Store {
+	t.Helper()
+	st, err := postgres.New(poolOf(db, role, by), postgres.Config{Schema: db.Schema})
 	require.NoError(t, err)
 	return st
 }

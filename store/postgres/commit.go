@@ -138,7 +138,7 @@ func (t *trip) load(u *unit) {
 		}
 	}
 	for _, one := range u.shared.takeMessages(nil) {
-		t.send(one)
+		t.send(one, u.shared.staged != nil)
 	}
 	t.put(ofStore, u.record...)
 }
@@ -161,10 +161,16 @@ func (t *trip) mayRedefine() bool {
 // ofHandlers returns the number of statements that are not the store's.
 func (t *trip) ofHandlers() int { return t.Len() - t.begun - t.stores }
 
-// send adds messages, whose locks come first.
-func (t *trip) send(all outboxMessages) {
+// send adds messages, whose locks come first. Staged ones get their places at COMMIT.
+func (t *trip) send(all outboxMessages, staged bool) {
 	defer func(before int) { t.stores += t.Len() - before }(t.Len())
 	t.put(ofStore, all.ledger.lockSteps(all.messages)...)
+	if staged {
+		for i, message := range all.messages {
+			t.put(all.by[i], all.ledger.stageStep(message))
+		}
+		return
+	}
 	for len(all.messages) > 0 {
 		count := together(all.messages)
 		by := all.by[0]

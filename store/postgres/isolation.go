@@ -2,9 +2,12 @@ package postgres
 
 import (
 	"cmp"
+	"context"
 	"database/sql"
 	"fmt"
 	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/oncebox/oncebox/internal/conflict"
 	"github.com/oncebox/oncebox/store"
@@ -20,6 +23,15 @@ import (
 
 // Bounds says that a claim can ask for any isolation level; see [store.Bounded].
 func (*ledger) Bounds() store.Bounds { return store.Bounds{Isolation: sql.LevelSerializable} }
+
+// DefaultIsolation returns the database's default_transaction_isolation, which handlers get unless they ask for another level.
+func (l *ledger) DefaultIsolation(ctx context.Context) (sql.IsolationLevel, error) {
+	var name string
+	err := l.db.Query(ctx, func(on db.Session) error {
+		return on.Row(ctx, `SELECT current_setting('default_transaction_isolation')`, nil, &name)
+	})
+	return sqlLevel(strictLevels[pgx.TxIsoLevel(name)]), db.Unavailable("read the default isolation level", err)
+}
 
 // probeRing fails if the ring has the claim, and the snapshot does not show it.
 const probeRing = `

@@ -27,27 +27,25 @@ import (
 //   - The transaction of [SQLTxFrom] is one of such a handle too. So it takes no statement that was prepared elsewhere.
 //
 // In observe mode all statements run on the pool until the handler takes or uses its transaction, and what would be refused is logged.
-// Those of a leased handler run on the pool too, except with the context of its settlement. The first such write is logged.
+// Those of a leased handler run on the pool too, except with the context of its settlement. A write among them is refused.
 //
 // These fail with an error that names the cause, and so does the attempt:
 //
 //   - an isolation level that is stricter than the consumer's
 //   - BEGIN, COMMIT or ROLLBACK as a statement, and a transaction that is still open when the handler returns
 //   - the rollback of a repository's transaction if others have written or published while it was open
+//   - a write that the handler's own goroutine makes without the handler's context; one that must survive a rollback belongs on the pool
 //   - a statement with the handler's context in a transaction that has begun on the pool
 //   - a consumer's handler that returns nil after its context has ended, since a statement may have failed unseen
 //
 // A statement of a goroutine that outlives its handler fails with [store.ErrTxClosed], and is logged.
-//
-// A write that the handler's own goroutine makes without the handler's context runs on the pool, and is logged with its command and
-// table, at most once a minute for each. If it is meant to survive a rollback, make it through the pool itself.
 func (s *SQLStore) Joined() *sql.DB {
 	if s.lender.Load() == nil {
 		if own := joined.Open(s.pool, s.joiningOf, nil, nil); !s.lender.CompareAndSwap(nil, own) {
 			_ = own.Close() // it has no connection
 		}
 	}
-	return joined.Open(s.pool, s.joiningOf, s.warnIfStray, func(most int) {
+	return joined.Open(s.pool, s.joiningOf, s.refuseStray, func(most int) {
 		s.warnings.Log(context.Background(), s.logger, slog.LevelWarn, "limits", "a limit was set on the handle of Joined, where it counts only statements outside of handlers",
 			"max_open_conns", most, "risk", "the pool keeps its own settings: by default no limit, and two idle connections",
 			"next", "call SetMaxOpenConns, SetMaxIdleConns and the like on the pool; each running handler holds one of its connections")

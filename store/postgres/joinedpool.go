@@ -87,7 +87,9 @@ func (p *JoinedPool) run(ctx context.Context, query string, statement func(on pg
 		on = p.onPool
 	}
 	if watch == nil {
-		p.store.warnIfStray(ctx, query)
+		if err := p.store.refuseStray(ctx, query); err != nil {
+			return err
+		}
 	} else if p.onPool != nil && watch != p.watch {
 		watch.Tell(joined.ErrForeignTx)
 	}
@@ -350,14 +352,14 @@ func (t *managedTx) met(err error) error {
 }
 
 // noteHandler is called on the goroutine that is about to run the handler.
-func (t *managedTx) noteHandler(ctx context.Context, use *db.TxUse) {
+func (t *managedTx) noteHandler(ctx context.Context) {
 	if !t.store.joins.Load() {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.ends = ctx.Done(); t.leave == nil && !t.closed {
-		t.leave = t.store.handling.enter(use)
+		t.leave = t.store.handling.enter(joined.RefuserOf[heldTx](pgxHandler{t, t.store}))
 	}
 }
 

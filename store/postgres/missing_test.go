@@ -81,14 +81,14 @@ func TestStore_MissingTablesAreNamedByTheirRemedy(t *testing.T) {
 	})
 }
 
-func TestStore_RefusesASchemaBefore13UntilItIsMigrated(t *testing.T) {
+func TestStore_RefusesASchemaBefore14UntilItIsMigrated(t *testing.T) {
 	t.Parallel()
 	ctx, db := t.Context(), pgtest.Open(t)
 	stores := map[string]interface {
 		backing
 		store.Checking
 	}{"pgx": open(t, db), "database/sql": openSQL(t, db)}
-	for _, version := range []int{8, 11, 12} {
+	for _, version := range []int{8, 11, 12, 13} {
 		pgtest.MigrateTo(t, db.Pool, db.Schema, version)
 		for driver, st := range stores {
 			claim := claimOf(t, dedup.Key{ID: driver})
@@ -103,7 +103,7 @@ func TestStore_RefusesASchemaBefore13UntilItIsMigrated(t *testing.T) {
 			require.Equal(t, dedup.ClassInfrastructure, st.Classify(unclaimed), "no message is given up for it")
 		}
 	}
-	pgtest.MigrateTo(t, db.Pool, db.Schema, 13)
+	pgtest.MigrateTo(t, db.Pool, db.Schema, 14)
 	for driver, st := range stores {
 		require.NoError(t, st.Check(ctx, store.UseService))
 		require.NoError(t, begin(t, st, claimOf(t, dedup.Key{ID: driver})).Commit(ctx))

@@ -94,7 +94,7 @@ func (s *Store) beginObserved(run *observing.Run, claim store.Claim) store.Unit 
 		return nil
 	}
 	carry := func(ctx context.Context) context.Context {
-		u.tx.noteHandler(context.Background(), u.use) // the end of its context forbids nothing
+		u.tx.noteHandler(context.Background()) // the end of its context forbids nothing
 		return context.WithValue(ctx, txKey{}, u.tx)
 	}
 	return &observedUnit{u, o, &u.shared.signs, &u.strayWrites, carry, func(flush bool) (err error) {

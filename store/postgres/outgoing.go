@@ -60,7 +60,8 @@ func (t *managedTx) append(ctx context.Context, l *ledger, messages []store.Mess
 		if len(added) == 0 {
 			return nil
 		}
-		return l.explain(root.asStore(ctx, func() error { return sendSteps(ctx, root.inner, l.appendSteps(added)) }))
+		root.staged = l
+		return l.explain(root.asStore(ctx, func() error { return sendSteps(ctx, root.inner, l.appendSteps(added, root.careful())) }))
 	})
 }
 
@@ -148,7 +149,12 @@ func (t *managedTx) sendBut(ctx context.Context, but *managedTx) error {
 	var now trip
 	now.take(t.shared)
 	for _, one := range t.takeMessages(but) {
-		now.send(one)
+		now.send(one, true)
+		t.staged = one.ledger
+	}
+	if now.stores > 0 && t.careful() {
+		now.put(ofStore, step{sql: t.staged.sql.enterStaged})
+		now.stores++
 	}
 	if now.Len() == 0 {
 		return nil

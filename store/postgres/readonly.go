@@ -19,8 +19,8 @@ import (
 // open transaction read-only by itself. In such a unit the failure is the handler's, and is counted. A saga's step that
 // began without the lock fails uncounted, and its next run takes the lock first.
 //
-// What the handler has published before must still be stored. On pgx it is therefore sent ahead of a statement that
-// may end writing. If a function hides that statement, the run fails uncounted, and the next one is careful.
+// What the handler has published before must still be stored. On pgx it therefore enters the outbox ahead of a statement that
+// may end writing. If a function or database/sql hides that statement, the run fails uncounted, and the next one is careful.
 
 // refusedWrite reports whether err is that of a write in a read-only transaction, and the handler has not classified it.
 func refusedWrite(err error) bool {
@@ -91,22 +91,37 @@ func (u *unit) couldWrite() bool {
 	return u.hasWritten() || u.locks
 }
 
-// mayHaveSentLate reports whether a write may have been refused only because a message was buffered. The next run is
+// mayHaveSentLate reports whether a write may have been refused only because a message was buffered or staged. The next run is
 // then careful, and finds out.
 func (s *shared) mayHaveSentLate() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.buffered && !s.careful() && s.beCareful()
+	return (s.buffered || s.staged != nil) && !s.careful() && s.beCareful()
 }
 
 // sendWhileWritable sends the buffered messages if the handler's next statement may end writing. Its caller holds the
 // mutex.
 func (t *managedTx) sendWhileWritable(ctx context.Context, next *sqltext.Gist) error {
 	t.readOnly = t.readOnly || next.ReadOnly && t.outgoing.direct
-	if !t.buffered || !next.ReadOnly && !t.careful() {
+	if !t.buffered && t.staged == nil || !next.ReadOnly && !t.careful() {
 		return nil
 	}
-	return t.sendBut(ctx, nil)
+	if err := t.sendBut(ctx, nil); err != nil || t.staged == nil || !next.ReadOnly || ctx.Err() != nil || !t.healthy() {
+		return err
+	}
+	return t.asStore(ctx, func() error { return sendSteps(ctx, t.inner, []step{{sql: t.staged.sql.enterStaged}}) })
+}
+
+// isCareful reports whether the claim of a handler has had a setback.
+func (s *SQLStore) isCareful(tx *handlerTx) bool { return s.setbacks.Has(tx.outgoing.ids.Claim) }
+
+// mayHaveSentLate is [shared.mayHaveSentLate] on database/sql.
+func (u *sqlUnit) mayHaveSentLate() bool {
+	if !u.tx.outgoing.sent || u.store.isCareful(u.tx) {
+		return false
+	}
+	u.store.setbacks.Add(u.tx.outgoing.ids.Claim, 0)
+	return true
 }
 
 // Fault implements [faultFinder]. It can't tell a read-only savepoint that was rolled back from another database, since

@@ -83,6 +83,8 @@ func TestGrants_AreAllThatIsNeededAndNoMore(t *testing.T) {
 	})
 	seldom(t, db, all.cast(t, db))
 	flowing(t, all.cast(t, db))
+	own := poolOf(db, all.roles[store.UseService], all.sent[store.UseService])
+	require.NoError(t, pgx.BeginFunc(t.Context(), own, func(tx pgx.Tx) error { return all.cast(t, db).Tx(tx).Append(t.Context(), note("own")) }))
 
 	// These are sent by commands, and by people.
 	for _, sql := range []string{`SELECT version FROM ` + table(db, "schema_version"), `SELECT FROM ` + table(db, "claims")} {

@@ -30,6 +30,7 @@ type ofBothStores interface {
 	WakeNow(ctx context.Context) error
 	Home(ctx context.Context) (string, error)
 	Restored(ctx context.Context) (bool, error)
+	DefaultIsolation(ctx context.Context) (sql.IsolationLevel, error)
 	SplitOutbox(ctx context.Context, order store.Order, promoted time.Time) error
 	ListLanes(ctx context.Context, consumer string, limit int) ([]store.DeferredLane, error)
 

@@ -35,7 +35,7 @@ func newTill(t *testing.T, db *pgtest.DB) *till {
 func (c *till) restart() {
 	c.t.Helper()
 	settings := func(name string, key consumer.Keyer) consumer.Config {
-		return consumer.Config{Name: name, Key: key, Stamp: func(msg *message.Message) time.Time { return c.stamps[msg.UUID] }}
+		return consumer.Config{Name: name, Key: key, Retention: consumer.DefaultRetention, Stamp: func(msg *message.Message) time.Time { return c.stamps[msg.UUID] }}
 	}
 	order := consumer.Metadata("order_id")
 	plain, err := consumer.New(c.st, settings("plain", order))
@@ -126,6 +126,7 @@ func TestConsumer_AServerWhoseClockIsBehindBuriesNothing(t *testing.T) {
 	now := time.Now()
 	billing, err := consumer.New(st, consumer.Config{
 		Name: "billing", Key: consumer.WithTime(consumer.MessageUUID(), func(*message.Message) (time.Time, error) { return now, nil }), NackDelay: -1,
+		Retention: consumer.DefaultRetention,
 	})
 	require.NoError(t, err)
 	runs := 0

@@ -81,6 +81,7 @@ type shared struct {
 	stale    bool             // arguments did not fit; pgx keeps what it knows of the statement, though its table may have changed
 	eager    bool             // nothing may wait in the queue, since a handler can bypass it
 	buffered bool             // a message has waited in the outgoing of a handler
+	staged   *ledger          // has stored a message ahead of COMMIT, which later ones must not pass
 	readOnly bool             // the transaction has refused a write, or a savepoint of it may have
 	ended    bool             // a statement of a handler ended the transaction
 	exposed  exposure         // by Conn

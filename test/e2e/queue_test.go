@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -51,11 +52,12 @@ func (q *queue) publish(orders ...string) {
 	messages := make([]brokers.Message, len(orders))
 	for i, order := range orders {
 		messages[i].Key = order
-		messages[i].Payload = fmt.Appendf(nil, `{"number":%d,"card":%q}`, i, card)
 		messages[i].Headers = map[string]string{"session": session}
+		number := i
 		if order != "" {
-			messages[i].Headers["order_id"] = order
+			messages[i].Headers["order_id"], number = order, slices.Index(orders, order) // copies have the same content
 		}
+		messages[i].Payload = fmt.Appendf(nil, `{"number":%d,"card":%q}`, number, card)
 	}
 	require.NoError(q.t, q.broker.Publish(q.t.Context(), q.topic, messages...))
 }

@@ -81,7 +81,7 @@ func TestOnce_OutageBeyondAllThatWasAllowedFor(t *testing.T) {
 	t.Parallel()
 	q := openQueue(t, brokers.NATS, brokers.Environment())
 	anHourAgo := func(config *consumer.Config) {
-		config.Retention = 3 * time.Minute // longer than clocks may differ
+		config.Retention, config.Horizon = 3*time.Minute, time.Minute // longer than clocks may differ
 		config.Stamp = func(*message.Message) time.Time { return time.Now().Add(-time.Hour) }
 	}
 	orders := numbered(30)

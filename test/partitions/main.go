@@ -90,7 +90,7 @@ func main() {
 		return
 	}
 	r := &rig{running: map[string]*process{}, began: time.Now()}
-	flag.BoolVar(&r.checklist, "checklist", true, "set what line 17 of the checklist asks for")
+	flag.BoolVar(&r.checklist, "checklist", true, "set what line 15 of the checklist asks for")
 	flag.DurationVar(&r.hold, "hold", time.Minute, "how long a cut lasts; a killed node stays away for half of that")
 	rate := flag.Int("rate", 10, "orders a second")
 	limit := flag.Duration("limit", 35*time.Second, "fail if work stands for this much longer than a plain producer does; 0 for no limit")

@@ -27,7 +27,7 @@ func goSays(t *testing.T, workspace string, args ...string) string {
 
 // linkedModules are those of the README's program, in the versions that the library names. Add none without a reason in the commit.
 const linkedModules = `github.com/oncebox/oncebox github.com/netresearch/go-cron github.com/cenkalti/backoff/v5 github.com/google/uuid
-	github.com/jackc/pgx/v5 github.com/jackc/pgpassfile github.com/jackc/pgservicefile github.com/jackc/puddle/v2
+	github.com/pandatix/go-abnf github.com/jackc/pgx/v5 github.com/jackc/pgpassfile github.com/jackc/pgservicefile github.com/jackc/puddle/v2
 	github.com/ThreeDotsLabs/watermill github.com/gogo/protobuf github.com/lithammer/shortuuid/v3 github.com/oklog/ulid github.com/pkg/errors github.com/sony/gobreaker
 	github.com/prometheus/client_golang github.com/prometheus/client_model github.com/prometheus/common github.com/prometheus/procfs
 	github.com/beorn7/perks github.com/cespare/xxhash/v2 github.com/munnerz/goautoneg google.golang.org/protobuf

@@ -3,7 +3,6 @@
 package service_test
 
 import (
-	"log/slog"
 	"maps"
 	"strings"
 	"testing"
@@ -32,6 +31,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	kafkasub "github.com/oncebox/oncebox/consumer/kafka"
 	natssub "github.com/oncebox/oncebox/consumer/nats"
+	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/namespace"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/outbox"
@@ -215,7 +215,7 @@ func TestService_ErrorsOfBrokersShowNoPassword(t *testing.T) {
 	}
 }
 
-func TestSubscribers_WarnOfATopicThatOutlastsTheClaims(t *testing.T) {
+func TestSubscribers_TellTheMiddlewareHowLongToKeepClaims(t *testing.T) {
 	b := setup(t)
 	topic := own("orders")
 	b.makeTopic(topic, nil)
@@ -238,19 +238,19 @@ func TestSubscribers_WarnOfATopicThatOutlastsTheClaims(t *testing.T) {
 	onNATS, err := natssub.NewSubscriber(natssub.Config{Conn: conn, Stream: topic, Durable: topic})
 	require.NoError(t, err)
 
-	for keeps, sub := range map[string]message.Subscriber{"for 336h0m0s": onKafka, "without a time limit": onNATS} {
+	for keeps, sub := range map[time.Duration]message.Subscriber{15 * day: onKafka, horizon.Indefinite: onNATS} {
 		messages, err := sub.Subscribe(t.Context(), topic)
 		require.NoError(t, err)
 		msg := <-messages
-		for _, retention := range []time.Duration{7 * day, 15 * day} {
-			var log lines
-			billing, err := consumer.New(memory.New(), consumer.Config{
-				Name: "billing", Key: consumer.MessageUUID(), Retention: retention, Horizon: 3 * day, Logger: slog.New(slog.NewTextHandler(&log, nil)),
-			})
+		for stated, want := range map[time.Duration]time.Duration{0: keeps, 3 * day: 7 * day} {
+			st := memory.New()
+			billing, err := consumer.New(st, consumer.Config{Name: "billing", Key: consumer.MessageUUID(), Horizon: stated})
 			require.NoError(t, err)
 			_, err = billing.Middleware(func(*message.Message) ([]*message.Message, error) { return nil, nil })(msg)
 			require.NoError(t, err)
-			require.Equal(t, sub == onNATS || retention < 14*day, strings.Contains(log.String(), `keeps="`+keeps+`"`), log.String())
+			reports, err := st.Reports(t.Context(), 1)
+			require.NoError(t, err)
+			require.Equal(t, want, reports[0].Settings.Retention, "with the Horizon %v", stated)
 		}
 		msg.Ack()
 		require.NoError(t, sub.Close())

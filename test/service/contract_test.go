@@ -76,9 +76,8 @@ func TestContract_RefusesAMistypedNameOrTopic(t *testing.T) {
 	require.Len(t, b.book(), 1)
 	require.ErrorContains(t, b.refusalOf(as("invoicing", "orders")), "If that was renamed")
 	b.deploy(as("billing", "orders"))
-	b.deploy(as("invoicing", "orders"))
+	require.ErrorContains(t, b.refusalOf(as("invoicing", "orders")), "If that was renamed", "in a rolling deployment")
 	b.deploy(as("billing", "orders-us"))
-	require.Contains(t, b.log.String(), "If that was renamed")
 	require.Contains(t, b.log.String(), "If this one replaces it")
 }
 
@@ -156,7 +155,9 @@ func TestContract_APreviewChangesNothingForAConsumerThatRuns(t *testing.T) {
 	s := b.deploy(billsOrders)
 	b.insert(`{}`, `{"order_id": "o1", "cents": 1}`)
 	s.await("billing claimed", 1)
-	b.deploy(reads[OrderPlaced]("preview"), reads[OrderShipped]("preview"))
+	b.deploy(reads[OrderPlaced]("preview"), reads[OrderShipped]("preview"), func(s *oncebox.Service[pgx.Tx]) {
+		s.Configure(func(c *oncebox.Settings) { c.Beside = []string{"billing"} }, "preview")
+	})
 	s = s.then(billsOrders)
 	b.insert(`{}`, `{"order_id": "o2", "cents": 1}`)
 	b.until("it has ended", func() bool { return s.count("billing claimed")+s.count("billing dead") > 0 })

@@ -33,7 +33,7 @@ func (b *bed) delivers(config consumer.Config, leased bool, order string) string
 		loop, err = consumer.New(st, config)
 	}
 	require.NoError(b.t, err)
-	sent := consumer.Delivery{Topic: "orders", ID: order, Payload: fmt.Appendf(nil, `{"order_id": %q, "cents": 1}`, order)}
+	sent := consumer.Delivery{Topic: "orders", ID: order, Payload: fmt.Appendf(nil, `{"order_id":%q,"cents":1}`, order)}
 	require.NoError(b.t, loop.Deliver(b.t.Context(), sent, func(context.Context) error { return nil }))
 	return log.String()
 }

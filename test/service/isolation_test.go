@@ -5,10 +5,12 @@ import (
 	"database/sql"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"sync"
 	"testing"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
@@ -96,17 +98,51 @@ func TestHandle_TakesEffectOnceAtEachLevelWhileProcessesRace(t *testing.T) {
 	}
 }
 
-func TestRun_NamesWhoGetsLessIsolationThanTheDatabasesDefault(t *testing.T) {
+func TestHandlers_GetTheIsolationLevelOfTheirDatabase(t *testing.T) {
 	b := setup(t)
 	strict := b.db.PoolFor("strict", func(c *pgxpool.Config) { c.ConnConfig.RuntimeParams["default_transaction_isolation"] = "serializable" })
 	s := open(b, oncebox.Pool(strict, postgres.Config{Schema: b.db.Schema}), b.config(tables()))
-	for name, level := range map[string]sql.IsolationLevel{"silent": sql.LevelDefault, "content": sql.LevelReadCommitted, "strict": sql.LevelSerializable} {
-		oncebox.Handle(s.Service, name, "orders", notePlaced)
-		s.Configure(func(c *oncebox.Settings) { c.Isolation = level }, name)
-		s.Endpoint(httpguard.Config{Name: name + "-door", Scope: httpguard.Everyone, Isolation: level}, func(http.ResponseWriter, *http.Request, pgx.Tx) {})
+	noteLevel := func(ctx context.Context, tx pgx.Tx, name string) error {
+		_, err := tx.Exec(ctx, `INSERT INTO public.book (line) VALUES ($1 || ' ' || current_setting('transaction_isolation'))`, name)
+		return err
 	}
+	for name, level := range map[string]sql.IsolationLevel{"silent": sql.LevelDefault, "content": sql.LevelReadCommitted} {
+		oncebox.Handle(s.Service, name, "orders", func(ctx context.Context, tx pgx.Tx, _ OrderPlaced) error { return noteLevel(ctx, tx, name) })
+		s.Configure(func(c *oncebox.Settings) { c.Isolation = level }, name)
+	}
+	door := s.Endpoint(httpguard.Config{Name: "door", Scope: httpguard.Everyone}, func(w http.ResponseWriter, r *http.Request, tx pgx.Tx) {
+		if noteLevel(r.Context(), tx, "door") != nil {
+			w.WriteHeader(http.StatusInternalServerError)
+			return
+		}
+		w.WriteHeader(http.StatusOK)
+	})
 	s.start()
-	require.Contains(t, b.log.String(), `default=serializable handlers="[silent silent-door]"`)
+	request := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil)
+	request.Header.Set("Idempotency-Key", uuid.NewString())
+	answer := httptest.NewRecorder()
+	door.ServeHTTP(answer, request)
+	require.Equal(t, http.StatusOK, answer.Code, "%s %s", answer.Body, b.log.String())
+	send(s, "orders", OrderPlaced{"o1", 1})
+	s.await("silent claimed", 1)
+	s.await("content claimed", 1)
+	require.ElementsMatch(t, []string{"door serializable", "silent serializable", "content read committed"}, b.book())
+}
+
+func TestRun_RefusesABookOnAStricterDatabaseUntilItAgrees(t *testing.T) {
+	b := setup(t)
+	strict := b.db.PoolFor("strict", func(c *pgxpool.Config) {
+		c.ConnConfig.RuntimeParams["default_transaction_isolation"] = "repeatable read"
+	})
+	refusalAt := func(level sql.IsolationLevel) error {
+		s := open(b, oncebox.Pool(strict, postgres.Config{Schema: b.db.Schema}), b.config(tables()))
+		oncebox.HandleLeased(s.Service, "paying", "orders", consumer.Manual(), func(context.Context, OrderPlaced) (string, error) { return "", nil },
+			func(context.Context, pgx.Tx, OrderPlaced, string) error { return nil })
+		s.Configure(func(c *oncebox.Settings) { c.Isolation = level })
+		return s.try()
+	}
+	require.ErrorContains(t, refusalAt(sql.LevelDefault), `only READ COMMITTED is possible for the book of consumer "paying"`)
+	require.NoError(t, refusalAt(sql.LevelReadCommitted))
 }
 
 func TestRun_RefusesIsolationForALeasedConsumer(t *testing.T) {

@@ -64,7 +64,6 @@ func TestRun_ReportsAllMistakesTogether(t *testing.T) {
 		`database: schema oncebox is at version 0 of \d+: run .oncebox migrate up., or set Config.Migrate`,
 		`Listen: `,
 		`consumer "keyless": type service_test.keyless: it has no key`,
-		`consumer "blind": type service_test.blind: it has no fingerprint`,
 		`consumer "mistagged": .*field At: .*must not vary with time`,
 		`consumer "mistagged": .*field Amount: "sme" is none of`,
 		`consumer "mistagged": .*field Hidden: .*no member of the JSON object`,

@@ -15,6 +15,7 @@ import (
 	subscriber "github.com/oncebox/oncebox/consumer/sqlqueue"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/outbox"
+	"github.com/oncebox/oncebox/store/postgres"
 )
 
 // publishing starts a service whose broker has a pool of its own to the database of topics, and publishes one event.
@@ -132,4 +133,35 @@ func TestTopics_ThoseOfAnotherDatabaseGetTheirEventsToo(t *testing.T) {
 	sendKeyed(b.publishing(other), "orders", 20)
 	other.awaitRows("orders", 21)
 	require.NotContains(t, b.log.String(), "at least once")
+}
+
+func TestTopics_AnEventBehindAParkedOneOutlivesItsRelay(t *testing.T) {
+	b := setup(t)
+	s := b.publishing(b)
+	b.exec(`ALTER TABLE public.watermill_orders ADD CONSTRAINT picky CHECK (payload <> 'refused')`)
+	neighbour := outbox.Message{Topic: "orders", Key: "0", Payload: []byte("free")}
+	for i := 1; neighbour.Bucket() != (outbox.Message{Key: "held"}).Bucket(); i++ {
+		neighbour.Key = fmt.Sprint(i)
+	}
+	publish := func(messages ...outbox.Message) {
+		require.NoError(t, pgx.BeginFunc(t.Context(), b.db.Pool, func(tx pgx.Tx) error {
+			return outbox.Append(t.Context(), s.Store().(*postgres.Store).Tx(tx), messages...)
+		}))
+	}
+	parked := func() []string {
+		return b.column(`SELECT convert_from(payload, 'UTF8') FROM ` + b.db.Schema + `.outbox_parked ORDER BY id`)
+	}
+	publish(outbox.Message{Topic: "orders", Key: "held", Payload: []byte("refused")})
+	b.until("the first is parked", func() bool { return len(parked()) == 1 })
+
+	publish(outbox.Message{Topic: "orders", Key: "held", Payload: []byte("behind")}, neighbour)
+	b.awaitRows("orders", 2)
+	require.Equal(t, []string{"refused", "behind"}, parked(), "a kill from now on must find it, since the cursor has passed it")
+
+	require.NoError(t, s.stop())
+	b.exec(`DELETE FROM ` + b.db.Schema + `.outbox_parked WHERE payload = 'refused'`)
+	b.publishing(b)
+	b.until("the next relay has published it", func() bool {
+		return len(b.column(`SELECT uuid FROM public.watermill_orders WHERE payload = 'behind'`)) == 1
+	})
 }

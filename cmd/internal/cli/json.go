@@ -19,7 +19,7 @@ import (
 // as in \xff. If it is the value of a member, another member with the suffix _base64 has it exactly.
 func JSON(value any) ([]byte, error) {
 	written, err := encode(value)
-	// Package json replaces invalid UTF-8 with U+FFFD, which it escapes before Go 1.27.
+	// Package json replaces invalid UTF-8 with U+FFFD. A MarshalJSON may have escaped it.
 	if err == nil && (bytes.Contains(written, []byte(`\ufffd`)) || bytes.ContainsRune(written, utf8.RuneError)) {
 		written, err = encodeBytes(value)
 	}

@@ -76,7 +76,7 @@ func (b bed) startWith(told feedback.Subscription) *process {
 	p := b.connect()
 	var err error
 	p.messages, err = p.connection.Subscribe(feedback.WithSubscription(context.Background(), told), broker.Subscription{
-		Group: group, Topic: topic, Concurrency: b.concurrency, OrderingKey: func(msg *message.Message) string { return msg.UUID[:1] },
+		Group: group, Topic: topic, Concurrency: b.concurrency, Unordered: b.concurrency == 0, OrderingKey: func(msg *message.Message) string { return msg.UUID[:1] },
 	})
 	require.NoError(b.t, err)
 	synctest.Wait()

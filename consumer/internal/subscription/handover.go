@@ -132,6 +132,10 @@ func (h *Handover[M]) one(ctx, stopping, patience context.Context, first *letter
 		return h.Settle(all[0], Nacked, h.NackDelay), nil
 	}
 	note, id := flow.NoteOf(first.msg), first.msg.UUID
+	if note.Marker {
+		note.Tell(feedback.Neutral)
+		return h.Settle(all[0], Acked, 0), nil
+	}
 	probe := h.probeOf(note, id)
 	if instead, away := h.awaitTurn(stopping, note, probe); away > 0 {
 		note.Tell(feedback.Neutral)
@@ -216,9 +220,12 @@ func (h *Handover[M]) several(ctx, stopping, patience context.Context, some []M)
 		if msg == nil {
 			break
 		}
+		if consumer.FeedbackFor(msg); flow.NoteOf(msg).Marker {
+			break
+		}
 		messages = append(messages, msg)
 	}
-	if len(messages) == 0 { // the first one can't be read
+	if len(messages) == 0 { // the first one can't be read, or is a marker
 		return 0, 0, true
 	}
 	batch := consumer.NewBatch(ctx, stopping.Done(), messages)

@@ -160,7 +160,7 @@ func (r *Deployment) look(ctx context.Context, st *roles.Store, why occasion, re
 		}
 		if risks := facts[one.Name].Risks; len(risks) > 0 {
 			if _, told := r.positions.warned.LoadOrStore(one.Name, true); !told {
-				one.Logger.WarnContext(ctx, "the broker can lose messages of this consumer", "consumer", one.Name, "why", strings.Join(risks, "; "), "next", "see line 11 of docs/checklist.md")
+				one.Logger.WarnContext(ctx, "the broker can lose messages of this consumer", "consumer", one.Name, "why", strings.Join(risks, "; "), "next", "see line 9 of docs/checklist.md")
 			}
 		}
 		isLate := asking.Err() != nil

@@ -23,8 +23,11 @@ type Note struct {
 	Place Place
 	// Again means that the broker has delivered the message before, so a process may have died of it.
 	Again bool
-	// Last means that the broker is about to delete the message for its age, so that a nack would lose it.
-	Last bool
+	// Scarce means that the message has used up half of the returns that its broker allows. Last means that the broker is about to
+	// delete it for its age or its returns, so that a nack would lose it.
+	Scarce, Last bool
+	// Marker means that the broker has written the message for its own books. It is acked, and reaches no handler.
+	Marker bool
 	// Doubt stands in for Again where the broker does not count deliveries. It is how many new messages of the source
 	// may still be among those that its last owner was running when it died. Consumers count it down. Nil means 0.
 	Doubt *atomic.Int32

@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/stored/typedkey"
+	"github.com/oncebox/oncebox/internal/text/spelling"
 )
 
 // Type is what the tags of a struct say. Its fields are in the order of their stored paths, so that neither moving nor
@@ -29,9 +30,11 @@ type Type struct {
 	NoFingerprint bool
 	// UnclearKey and UnclearSame are about tags of inner types that may or may not be meant for this one.
 	UnclearKey, UnclearSame error
+
+	members []Field // all that JSON fills, tagged or not
 }
 
-// Field is a tagged field, at any depth.
+// Field is a field of a message, at any depth.
 type Field struct {
 	// Path is its dotted name in JSON. Stored is the same with the first name of each member that has one; keys,
 	// fingerprints and contracts know the field by that.
@@ -54,6 +57,21 @@ func Paths(fields []Field) []string {
 // KeyIsEntity reports whether all versions of an entity have the same key.
 func (t Type) KeyIsEntity() bool {
 	return len(t.Version) > 0 && len(t.Key) > 0 && !slices.ContainsFunc(t.Key, func(one Field) bool { return !slices.Contains(Paths(t.Order), one.Path) })
+}
+
+// Namesakes returns the fields that have the members of another type's fields, in any spelling. It returns nil if one is missing, or
+// can't be a part of a key.
+func (t Type) Namesakes(others []Field) (namesakes []Field) {
+	for _, other := range others {
+		i := slices.IndexFunc(t.members, func(member Field) bool {
+			return slices.EqualFunc(strings.Split(member.Path, "."), strings.Split(other.Path, "."), func(a, b string) bool { return spelling.Letters(a) == spelling.Letters(b) })
+		})
+		if i < 0 || vetPart(t.members[i].Of) != nil {
+			return nil
+		}
+		namesakes = append(namesakes, t.members[i])
+	}
+	return namesakes
 }
 
 // Respell gives some fields another stored path, by their present one, and puts all in order.
@@ -127,6 +145,9 @@ func (r *reader) walk(of reflect.Type, parent Field, above []reflect.Type) {
 		}
 		if len(former) == strings.Count(words, ",")+1 && !inlined { // it has only former names, so the tags inside it count
 			tagged = false
+		}
+		if decoded && !inlined {
+			r.members = append(r.members, at)
 		}
 		switch {
 		case words == "-":

@@ -23,14 +23,10 @@ func (s *Sink) destination() forRelay {
 	}})
 }
 
-// name connects, to learn the cluster's name. Even the default route is not that of a service, whose topics are exchanges.
-func (s *Sink) name(ctx context.Context) destination.Broker {
+// name has OwnRoute, since even the default route is not that of a service, whose topics are exchanges.
+func (s *Sink) name(context.Context) destination.Broker {
 	address, _ := amqp.ParseURI(s.config.URL) // New has checked it
-	found := destination.Broker{Kind: destination.RabbitMQ, Hosts: destination.Hosts(s.config.URL), Space: cmp.Or(s.config.Connection.Vhost, address.Vhost), OwnRoute: true}
-	if current, err := s.session(ctx); err == nil {
-		found.Node, _ = current.conn.Properties["cluster_name"].(string)
-	}
-	return found
+	return destination.Broker{Kind: destination.RabbitMQ, Hosts: destination.Hosts(s.config.URL), Space: cmp.Or(s.config.Connection.Vhost, address.Vhost), OwnRoute: true}
 }
 
 // answers opens a channel, since a dead connection looks open until its third heartbeat.

@@ -56,7 +56,7 @@ func TestSink_SendsTheProgramsProperties(t *testing.T) {
 func TestSink_SaysWhereItPublishes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	require.NotEmpty(t, destination.Of(t.Context(), b.Sink).Node)
+	require.NotEmpty(t, destination.Of(t.Context(), b.Sink).Hosts)
 	require.Equal(t, `exchange "a", routing key "b"`, destination.Behind(b.Sink).Route(store.Outgoing{Message: store.Message{Topic: "a|b"}}))
 	require.ErrorContains(t, destination.Refuse(b.Sink, store.Message{Headers: map[string]string{"CC": "x"}}), "reserved")
 }

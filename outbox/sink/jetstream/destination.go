@@ -21,7 +21,7 @@ func (s *Sink) destination(own bool) forRelay {
 			conn := s.js.Conn()
 			return destination.Broker{
 				Kind: destination.NATS, Hosts: destination.Hosts(cmp.Or(strings.Join(conn.Opts.Servers, ","), conn.Opts.Url)),
-				Node: cmp.Or(conn.ConnectedClusterName(), conn.ConnectedServerId()), OwnRoute: own,
+				OwnRoute: own,
 			}
 		},
 		Refuse: s.refuse, Answers: s.answers,

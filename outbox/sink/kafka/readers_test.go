@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"crypto/rand"
 	"errors"
-	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -108,24 +107,6 @@ func TestSink_NamesTheOptionThatRefusesARecord(t *testing.T) {
 		require.ErrorContains(t, err, "ProducerBatchMaxBytes")
 		require.NotContains(t, err.Error(), "server")
 	}
-}
-
-func TestSink_WarnsOnceOfAnEmptyValueThatIsNoTombstone(t *testing.T) {
-	t.Parallel()
-	c := open(t)
-	empty, deleted := c.make("empty", nil), c.make("deleted", nil)
-	var logged strings.Builder
-	config := c.config()
-	config.Logger, config.Partitioner = slog.New(slog.NewTextHandler(&logged, nil)), kafka.HashPartitioner()
-	to, err := kafka.New(config)
-	require.NoError(t, err)
-	t.Cleanup(to.Close)
-	page := (&pages{origin: c.prefix}).of(empty, empty, deleted)
-	page.Messages[0].Payload, page.Messages[1].Payload, page.Messages[2].Payload = nil, []byte{}, []byte{}
-	page.Messages[2].Headers = map[string]string{kafka.HeaderTombstone: "true"}
-	require.Equal(t, make([]error, 3), to.Publish(t.Context(), page))
-	require.Equal(t, 1, strings.Count(logged.String(), kafka.HeaderTombstone))
-	require.Contains(t, logged.String(), empty)
 }
 
 func TestSinks_SayWhereTheyPublish(t *testing.T) {

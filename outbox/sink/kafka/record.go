@@ -18,10 +18,6 @@ const (
 	HeaderTombstone = "kafka_tombstone"
 )
 
-// emptyValue is a warning, since no store keeps a nil payload apart from an empty one.
-const emptyValue = "outbox: a message with a key and no payload is published with an empty value, which deletes nothing. " +
-	"For a tombstone, give it the header " + HeaderTombstone + " with the value true"
-
 // records converts messages to records, with capacity for one more. They share three allocations, since
 // they are most of what a page allocates.
 func (c Config) records(messages []store.Outgoing) []kgo.Record {
@@ -41,7 +37,7 @@ func (c Config) records(messages []store.Outgoing) []kgo.Record {
 		if one.Key != "" {
 			made.Key = texts.add(one.Key)
 		}
-		if made.Value == nil {
+		if made.Value == nil && one.Key == "" {
 			made.Value = []byte{}
 		}
 		sent = append(sent, kgo.RecordHeader{Key: headerUUID, Value: texts.add(one.ID)})
@@ -50,16 +46,15 @@ func (c Config) records(messages []store.Outgoing) []kgo.Record {
 			switch {
 			case name == headerUUID, name == headers.OnWire, wire.Replaces(name):
 			case name == HeaderTombstone && value == "true":
-				made.Value = nil
+				if len(made.Value) == 0 {
+					made.Value = nil
+				}
 			default:
 				sent = append(sent, kgo.RecordHeader{Key: name, Value: texts.add(value)})
 			}
 		}
 		made.Headers = slices.Clip(sent[from:])
 		restore(made, wire)
-		if made.Value != nil && len(made.Value) == 0 && one.Key != "" && wire.Record == nil {
-			c.Partitioner.(choosing).warnOnce(emptyValue, made.Topic)
-		}
 	}
 	return records
 }

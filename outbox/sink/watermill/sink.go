@@ -85,7 +85,9 @@ func (s *Sink) publish(ctx context.Context, one store.Outgoing) error {
 		msg.Metadata.Set(name, value)
 	}
 	delete(msg.Metadata, headers.OnWire)
-	if one.Headers[headers.Tombstone] == "true" {
+	if len(one.Payload) > 0 {
+		delete(msg.Metadata, headers.Tombstone)
+	} else if one.Headers[headers.Tombstone] == "true" {
 		msg.Payload = nil
 	}
 	if one.Key != "" {

@@ -165,7 +165,7 @@ func (s *Store) Encrypts() bool { return seal.Encrypts(s.keys) }
 
 // Bounds returns the largest answer, and the skew; see [store.Bounded].
 func (s *Store) Bounds() store.Bounds {
-	return store.Bounds{ValueBytes: s.config.AnswerBytes, Skew: s.config.Skew}
+	return store.Bounds{ValueBytes: s.config.AnswerBytes, Skew: s.config.Skew, SelfExpiring: true}
 }
 
 // MaxUnits returns 0, since a handler holds no connection; see [store.Limited].

@@ -108,11 +108,7 @@ func (s site) letRelease(step string, writer int, flags ...string) {
 }
 
 // upgrade does what lies between the processes of the release and those of this tree.
-func (s site) upgrade() {
-	if !s.release.isLast() { // the last needs no migration
-		require.NoError(s, s.migrate(s.Context()))
-	}
-}
+func (s site) upgrade() { require.NoError(s, s.migrate(s.Context())) }
 
 // handOver lets the release write and this tree finish, or the reverse.
 func (s site) handOver(back bool) {

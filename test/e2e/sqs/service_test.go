@@ -170,10 +170,15 @@ func TestService_TwoConsumersOfOneQueueAreRefused(t *testing.T) {
 	for _, topic := range []string{b.queue.Name, b.queue.URL} {
 		require.ErrorContains(t, b.shopOn(db, sqs.Broker{}).reading("shipping", topic).start(), harm, "in another deployment")
 	}
-	accepted := refusal.Names(b.shopOn(db, sqs.Broker{}).reading("shipping", b.queue.Name).start())
-	successor := b.shopOn(db, sqs.Broker{}).reading("shipping", b.queue.Name)
-	successor.Configure(func(c *oncebox.Settings) { c.Accept = accepted })
-	require.NoError(t, successor.start())
+	succeed := func(accepted []string) error {
+		successor := b.shopOn(db, sqs.Broker{}).reading("shipping", b.queue.Name)
+		successor.Configure(func(c *oncebox.Settings) { c.Accept = accepted })
+		return successor.start()
+	}
+	sharing := refusal.Names(succeed(nil))
+	renamed := succeed(sharing)
+	require.ErrorContains(t, renamed, "a new name has no claims")
+	require.NoError(t, succeed(append(sharing, refusal.Names(renamed)...)))
 }
 
 func TestService_AGroupForEachDatabaseDoesNotLetThemShareAQueue(t *testing.T) {
@@ -319,13 +324,19 @@ func TestService_RefusesToAppendWhatItsQueueWouldNotTake(t *testing.T) {
 	b.until("the largest has arrived", func() bool { return b.length() == 1 })
 }
 
-func TestService_NamesAStandardQueueForOrderAndAnEarlyRedrivePolicy(t *testing.T) {
+func TestService_RefusesOrderOnAStandardQueue(t *testing.T) {
+	b := setup(t, standard)
+	s := b.shop().reading("billing", b.queue.Name)
+	s.Configure(func(c *oncebox.Settings) { c.Defer.OnDead = consumer.HoldKey })
+	require.ErrorContains(t, s.start(), "order can't be kept on a standard queue")
+}
+
+func TestService_NamesAnEarlyRedrivePolicy(t *testing.T) {
 	b := setup(t, standard)
 	b.withRedrivePolicy(12)
 	s := b.shop().reading("billing", b.queue.Name)
-	s.Configure(func(c *oncebox.Settings) { c.MaxAttempts, c.Defer.OnDead = 13, consumer.HoldKey })
+	s.Configure(func(c *oncebox.Settings) { c.MaxAttempts = 13 })
 	require.NoError(t, s.start())
-	require.Contains(t, b.log.String(), "a standard queue keeps none")
 	require.Contains(t, b.log.String(), "maxReceiveCount is 12, and MaxAttempts 13")
 }
 

@@ -178,7 +178,8 @@ func emptyIDs(c *cell) {
 	c.twice(func(in *tx) {
 		c.append(in, c.note("1"))
 		assert.NoError(c.t, in.exec(`SAVEPOINT sent`)) // nothing is buffered after that
-		err := in.exec(`DO $$ BEGIN RAISE 'ID<%>', (SELECT message_id FROM ` + c.db.Schema + `.outbox WHERE topic = '` + c.name + `'); END $$`)
+		err := in.exec(`DO $$ BEGIN RAISE 'ID<%>', (SELECT message_id FROM (SELECT message_id, topic FROM ` + c.db.Schema + `.outbox
+			UNION ALL SELECT message_id, topic FROM ` + c.db.Schema + `.outbox_staged) AS appended WHERE topic = '` + c.name + `'); END $$`)
 		_, lost, _ = strings.Cut(fmt.Sprint(err), "ID<")
 		lost, _, _ = strings.Cut(lost, ">")
 		assert.NoError(c.t, in.exec(`ROLLBACK TO sent`))

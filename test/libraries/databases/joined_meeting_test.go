@@ -170,23 +170,24 @@ func TestJoined_InObserveModeIsThePool(t *testing.T) {
 	})
 }
 
-func TestJoined_ALeasedHandlersWriteOutsideOfItsSettlementIsLogged(t *testing.T) {
+func TestJoined_ALeasedHandlersWriteOutsideOfItsSettlementIsRefusedUnlessItObserves(t *testing.T) {
 	onEachDriver(t, func(t *testing.T, j *joined) {
-		paying, err := consumer.NewLeased(j.st, consumer.LeasedConfig{
-			Config: consumer.Config{Name: "paying", Key: consumer.MessageUUID(), Logger: j.logger()}, Recovery: consumer.Manual(),
-		})
-		require.NoError(t, err)
-		for i, id := range []string{"right", "wrong"} {
-			require.NoError(t, paying.Deliver(t.Context(), consumer.Delivery{Topic: "invoices", ID: id}, func(outer context.Context) error {
+		for _, mode := range []dedup.Mode{dedup.Enforce, dedup.Observe} {
+			paying, err := consumer.NewLeased(j.st, consumer.LeasedConfig{
+				Config: consumer.Config{Name: "paying", Key: consumer.MessageUUID(), Mode: mode, Logger: j.logger()}, Recovery: consumer.Manual(),
+			})
+			require.NoError(t, err)
+			require.NoError(t, paying.Deliver(t.Context(), consumer.Delivery{Topic: "invoices", ID: string(mode)}, func(outer context.Context) error {
 				require.NoError(t, j.db.QueryRowContext(outer, `SELECT 1`).Scan(new(int)))
-				return consumer.Settle(outer, func(own context.Context) error { return insert([]context.Context{own, outer}[i], j.db, id) })
+				refusal := insert(outer, j.db, "outside "+string(mode))
+				require.Equal(t, mode == dedup.Enforce, refusal != nil, "%v", refusal)
+				return consumer.Settle(outer, func(own context.Context) error { return insert(own, j.db, string(mode)) })
 			}))
-			require.Equal(t, i, strings.Count(j.log.String(), "a leased handler writes outside of its settlement"))
 		}
 	})
 }
 
-func TestJoined_EachWriteWithoutTheContextIsLoggedHoweverRareItIs(t *testing.T) {
+func TestJoined_EachWriteWithoutTheContextIsRefusedHoweverRareItIs(t *testing.T) {
 	onEachDriver(t, func(t *testing.T, j *joined) {
 		none := context.Background()
 		strays := ways(t, j.db)
@@ -211,9 +212,10 @@ func TestJoined_EachWriteWithoutTheContextIsLoggedHoweverRareItIs(t *testing.T) 
 			require.NoError(t, write(none, name+"after"))
 			require.Empty(t, j.log.String(), name)
 
-			require.ErrorIs(t, run("rare", func(context.Context) error { return errors.Join(write(none, name+"secret"), io.EOF) }), io.EOF)
-			require.Regexp(t, `outside of its claim" consumer=\S+ seen="the handler has run INSERT invoices without its context"`, j.log.String(), name)
-			require.NotContains(t, j.log.String(), "secret")
+			refusal := run("rare", func(context.Context) error { _ = write(none, name+"secret"); return nil })
+			require.ErrorContains(t, refusal, "the handler has run INSERT invoices without its context", name)
+			require.NotContains(t, refusal.Error(), "secret")
+			require.NoError(t, write(none, name+"secret"), "the refused one has left no row")
 		}
 	})
 }

@@ -302,7 +302,7 @@ func TestJoined_AnEventInARepositorysTransactionSharesItsFateAndHasTheSameIDOnEa
 					}), own)
 				}
 				var all string
-				require.NoError(t, j.db.QueryRowContext(ctx, `SELECT string_agg(message_id, ' ') FROM `+j.schema+`.outbox`).Scan(&all))
+				require.NoError(t, j.db.QueryRowContext(ctx, `SELECT string_agg(message_id, ' ') FROM `+j.schema+`.outbox_staged`).Scan(&all))
 				ids = append(ids, all)
 				return end
 			}), end)

@@ -283,7 +283,7 @@ func TestJoinedPool_AWriteThatItsEndedContextHasStoppedDoesNotCommitTheClaim(t *
 	j.has("o1")
 }
 
-func TestJoinedPool_LogsALateGoroutineAndEachWriteWithoutTheContext(t *testing.T) {
+func TestJoinedPool_RefusesALateGoroutineAndEachWriteWithoutTheContext(t *testing.T) {
 	t.Parallel()
 	j := onPgxPool(t)
 	var late func() error
@@ -295,8 +295,9 @@ func TestJoinedPool_LogsALateGoroutineAndEachWriteWithoutTheContext(t *testing.T
 	require.Contains(t, j.log.String(), "a statement was refused, since its handler has returned")
 	for name := range j.ways() {
 		j := onPgxPool(t)
-		require.NoError(t, j.handle(func(context.Context) error { return j.ways()[name](context.Background(), "stray") }))
-		require.Regexp(t, `outside of its claim" consumer=billing seen="the handler has run (INSERT|COPY) invoices without`, j.log.String(), name)
+		refusal := j.handle(func(context.Context) error { _ = j.ways()[name](context.Background(), "stray"); return nil })
+		require.Regexp(t, `the handler has run (INSERT|COPY) invoices without its context`, fmt.Sprint(refusal), name)
+		require.Zero(t, j.invoices(t), name)
 	}
 }
 
@@ -314,7 +315,8 @@ func TestJoinedPool_AnEventSharesTheFateOfItsTransactionAndHasTheSameIDOnEachRun
 				}), own)
 			}
 			var all string
-			require.NoError(t, j.db.QueryRow(ctx, `SELECT string_agg(message_id, ' ' ORDER BY topic) FROM `+j.schema+`.outbox`).Scan(&all))
+			require.NoError(t, j.db.QueryRow(ctx, `SELECT string_agg(message_id, ' ' ORDER BY topic) FROM (SELECT message_id, topic FROM `+j.schema+`.outbox
+UNION ALL SELECT message_id, topic FROM `+j.schema+`.outbox_staged) AS appended`).Scan(&all))
 			ids = append(ids, all)
 			return end
 		}), end)
@@ -342,19 +344,14 @@ func TestJoinedPool_TheHandlersOfABatchShareOneTransaction(t *testing.T) {
 	require.Empty(t, j.log.String())
 }
 
-func TestJoinedPool_ALeasedHandlerWritesInItsSettlementOrIsLogged(t *testing.T) {
+func TestJoinedPool_ALeasedHandlerWritesInItsSettlementOrIsRefused(t *testing.T) {
 	t.Parallel()
 	j := onPgxPool(t)
 	paying, err := consumer.NewLeased(j.st, consumer.LeasedConfig{Config: consumer.Config{Name: "paying", Key: consumer.MessageUUID()}, Recovery: consumer.Manual()})
 	require.NoError(t, err)
-	for i, id := range []string{"right", "wrong"} {
-		require.NoError(t, paying.Deliver(t.Context(), consumer.Delivery{Topic: "invoices", ID: id}, func(outer context.Context) error {
-			return consumer.Settle(outer, func(own context.Context) error {
-				require.NoError(t, put([]context.Context{own, outer}[i], j.db, id))
-				require.Equal(t, 2*i, j.invoices(t))
-				return nil
-			})
-		}))
-		require.Equal(t, i, strings.Count(j.log.String(), "a leased handler writes outside of its settlement"))
-	}
+	require.NoError(t, paying.Deliver(t.Context(), consumer.Delivery{Topic: "invoices", ID: "1"}, func(outer context.Context) error {
+		require.ErrorContains(t, put(outer, j.db, "wrong"), "outside of its settlement")
+		return consumer.Settle(outer, func(own context.Context) error { return put(own, j.db, "right") })
+	}))
+	require.Equal(t, 1, j.invoices(t))
 }

@@ -362,7 +362,7 @@ func TestObserve_TellsWhatEnforceRefuses(t *testing.T) {
 		}
 
 		require.NoError(t, o.consumer(consumer.Config{}).Deliver(t.Context(), numbered(0), func(context.Context) error { return o.note(context.Background()) }))
-		require.Regexp(t, `consumer=billing seen="the handler has run INSERT notes without its context"`, o.logged())
+		require.Regexp(t, `Enforce would refuse this: the handler has run INSERT notes without its context.* consumer=billing`, o.logged())
 	})
 }
 

@@ -103,18 +103,21 @@ func TestJoined_RepositoriesStayAsTheyAre(t *testing.T) {
 	}
 }
 
-func TestJoined_ARepositoryThatTakesNoContextIsNoticed(t *testing.T) {
+func TestJoined_ARepositoryThatTakesNoContextIsRefused(t *testing.T) {
 	t.Parallel()
 	for name, open := range repositories {
 		t.Run(name, func(t *testing.T) {
 			onEachDriver(t, func(t *testing.T, j *joined) {
 				bill := open(t, j.db, j.driver)
-				billing, err := consumer.New(j.st, consumer.Config{Name: "billing", Key: consumer.MessageUUID(), Logger: j.logger()})
+				billing, err := consumer.New(j.st, consumer.Config{Name: "billing", Key: consumer.MessageUUID(), MaxAttempts: 1, Logger: j.logger()})
 				require.NoError(t, err)
 				require.NoError(t, billing.Deliver(t.Context(), consumer.Delivery{Topic: "orders", ID: "o1"}, func(ctx context.Context) error {
 					return errors.Join(bill(ctx, order{"o1", 1}), bill(context.Background(), order{"o1 again", 1}))
 				}))
-				require.Contains(t, j.log.String(), `outside of its claim" consumer=billing seen="the handler has run INSERT invoices without its context"`)
+				letters, err := j.st.Letters(t.Context(), "billing", 1)
+				require.NoError(t, err)
+				require.Len(t, letters, 1)
+				require.Contains(t, letters[0].Reason, "the handler has run INSERT invoices without its context")
 			})
 		})
 	}

@@ -103,7 +103,7 @@ func newVariants(ctx context.Context, pool *pgxpool.Pool, st *postgres.Store, cl
 }
 
 func newConsumer(st store.Inbox, name string, key consumer.Keyer) (*consumer.Consumer, error) {
-	return consumer.New(st, consumer.Config{Name: name, Key: key, StoreRetries: -1})
+	return consumer.New(st, consumer.Config{Name: name, Key: key, StoreRetries: -1, Retention: consumer.DefaultRetention})
 }
 
 // writeBare is the handler as one writes it without protection.

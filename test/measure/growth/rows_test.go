@@ -16,7 +16,7 @@ import (
 const many = 100_000
 
 // stayingSmall are the tables that grow with the program, and not with its messages. Relays keep outbox_cursor below 500 kB.
-var stayingSmall = regexp.MustCompile(`^(consumer|consumer_contract|report|sweep|schema_version|saga_definition|inbox_retrier|outbox_(origin|relay|bucket|cursor))$`)
+var stayingSmall = regexp.MustCompile(`^(consumer|consumer_contract|report|sweep|schema_version|saga_definition|inbox_retrier|outbox_(origin|relay|bucket|cursor|staged))$`)
 
 // compactCursors leaves the last cursor of each bucket, as a relay does. oldCursors adds too few for it to do that again.
 const (

@@ -74,8 +74,9 @@ func (w *wiring) orderingKey(msg *message.Message) string {
 	return "all"
 }
 
+// deferConfig lets messages pass a dead letter, as they do with the plain driver.
 func (w *wiring) deferConfig() consumer.DeferConfig {
-	return consumer.DeferConfig{After: w.deferAfter, OrderingKey: w.orderingKey, PollEvery: 50 * time.Millisecond}
+	return consumer.DeferConfig{After: w.deferAfter, OrderingKey: w.orderingKey, OnDead: consumer.ContinueKey, PollEvery: 50 * time.Millisecond}
 }
 
 // deferring lets the first consumer of a group's handler defer.

@@ -122,7 +122,8 @@ var options = []*option{
 	// The consumer.
 	{part: only(isBatch, "batch"), percent: 80, wire: func(w *wiring) { w.batch = 100 }},
 	{part: only(isBatch, "batch-of-two"), percent: 15, wire: func(w *wiring) { w.batch = 2 }},
-	{part: part{name: "fingerprint"}, percent: 40, wire: func(w *wiring) {
+	{part: only(isFingerprint, "no-fingerprint"), percent: 20, wire: func(w *wiring) { w.consumer.NoFingerprint = true }},
+	{part: only(isFingerprint, "fingerprint"), percent: 40, wire: func(w *wiring) {
 		w.consumer.Fingerprint, _ = consumer.JSONFingerprint(dedup.Schema{Action: "bill", Fields: []dedup.Field{{Name: "amount"}}})
 	}},
 	{part: part{name: "owners"}, percent: 40, wire: func(w *wiring) {

@@ -90,6 +90,7 @@ const (
 	isMode
 	isPoolSize
 	isLevel
+	isFingerprint
 	isBatch
 )
 

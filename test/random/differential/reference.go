@@ -115,7 +115,7 @@ func (p plan) arrivals() (all []*arrival) {
 					firsts[key] = next
 				} else {
 					differs := func(mark string) bool { return one.has(mark) != next.first.order.has(mark) }
-					next.conflicts = p.consumer.Fingerprint != nil && differs(reuses) || p.kinds == kindsConflict && differs(otherKind)
+					next.conflicts = p.comparesAmounts() && differs(reuses) || p.kinds == kindsConflict && differs(otherKind)
 				}
 				all = append(all, next)
 			}
@@ -273,4 +273,10 @@ func (r *reference) attempt(msg *message.Message, book string, failedInTrial boo
 		}
 		return t.sendReturned(ctx)
 	})
+}
+
+// comparesAmounts reports whether a message is told from another with its key and another amount. A payload has only the amount, except
+// in a service, whose types opt out unless the program has a fingerprint.
+func (w *wiring) comparesAmounts() bool {
+	return w.consumer.Fingerprint != nil || w.whole == nil && !w.consumer.NoFingerprint
 }

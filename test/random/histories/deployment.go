@@ -108,6 +108,9 @@ func (d *deployment) ignores(m *sent) bool {
 	return d.Has("ignore-"+strings.ToLower(m.kind())) || d.Has("ignore-others") && (!d.handles(m.kind()) || otherName)
 }
 
+// holdsKeys reports whether a dead letter holds its ordering key, which an order tag implies.
+func (d *deployment) holdsKeys() bool { return d.Has("hold") || !d.Has("unordered") }
+
 // orderedBy says where the ordering key of a message comes from, or is "" if it has none.
 func (d *deployment) orderedBy(m *sent) string {
 	switch {
@@ -151,7 +154,9 @@ func (p program) build() {
 
 func (p program) configure(c *oncebox.Settings) {
 	c.MaxAttempts, c.NackDelay, c.Defer.PollEvery, c.Defer.Concurrency = 4, 20*time.Millisecond, 200*time.Millisecond, 2
-	c.Retention = 1000 * day // longer than any story
+	if p.life.bed.overSQS {
+		c.Retention = 1000 * day // longer than any story
+	}
 	c.NoDefer, c.Accept = p.Has("no-defer"), p.accepted
 	if p.Has("hold") {
 		c.Defer.OnDead = consumer.HoldKey

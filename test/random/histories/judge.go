@@ -264,7 +264,7 @@ func (j *judge) passing(m, earlier *sent, is waiting) string {
 		return ""
 	case is.unread() && j.understood(earlier):
 		return "a message that a running deployment handles was put aside as invalid, and passed"
-	case is.unread(), is.aside() && !allHave(j.running, "hold"):
+	case is.unread(), is.aside() && slices.ContainsFunc(j.running, func(d *deployment) bool { return !d.holdsKeys() }):
 		return ""
 	case j.started[0].orderedBy(m) == "" && allHave(j.started, "unordered"):
 		return "HoldKey has no ordering key, and the log does not say so"
@@ -364,7 +364,7 @@ func (j *judge) circumstances(m *sent) string {
 // handler for. Only dropping that letter ends the wait.
 func (j *judge) isHeldByMalformed(w waiting) bool {
 	holdsKey := w.keptInLane() || w.unread() && !strings.Contains(w.Reason, "has no handler")
-	if w.Letter || !holdsKey || !anyHas(j.started, "hold") {
+	if w.Letter || !holdsKey || !slices.ContainsFunc(j.started, (*deployment).holdsKeys) {
 		return false
 	}
 	return slices.ContainsFunc(j.messages, func(m *sent) bool {

@@ -19,6 +19,8 @@ type program struct {
 	// options are the words of each database's last deployment.
 	options [3]words
 
+	// retention is zero unless the mall has that word.
+	retention                time.Duration
 	mailer, credits, rekeyed bool
 	// mailerSince is when the mailer was added. After a restore, that is its StartAt.
 	mailerSince time.Time
@@ -32,12 +34,15 @@ type program struct {
 }
 
 func (p program) configure(c *oncebox.Settings, r reader, database int) {
+	c.Retention = p.retention
 	options := p.options[database]
 	if options.Has("lanes") {
 		c.Concurrency = 4
 	}
 	if options.Has("hold") {
 		c.Defer.OnDead = consumer.HoldKey
+	} else if options.Has("continue") {
+		c.Defer.OnDead = consumer.ContinueKey
 	}
 	if r.topic == topicOrders || r.topic == topicInvoices {
 		c.NoDefer = options.Has("no-defer")
@@ -48,7 +53,7 @@ func (p program) configure(c *oncebox.Settings, r reader, database int) {
 	if options.Has("batch") {
 		c.Batch = 10
 	}
-	c.StartNow, c.Accept = r.name == "mailer", p.accepted
+	c.StartNow, c.Accept, c.Beside = r.name == "mailer", p.accepted, []string{"auditing"} // that one is no part of the service
 	if c.StartNow && p.restored {
 		c.StartNow, c.StartAt = false, p.mailerSince
 	}
@@ -64,7 +69,7 @@ func (w *world) deploy(s step) {
 		return
 	}
 	w.program.options[db.number] = s.Words
-	if db == w.homes["shop"] && !s.Has("hold") {
+	if db == w.homes["shop"] && s.Has("continue") {
 		w.ledger.endHolding()
 	}
 	for _, r := range w.readers(w.program) {
@@ -75,11 +80,11 @@ func (w *world) deploy(s step) {
 	w.restart(db, s.Has("roll"))
 }
 
-// holdsKeys reports whether every process of the shop has HoldKey.
+// holdsKeys reports whether no process of the shop has ContinueKey.
 func (w *world) holdsKeys() bool {
 	shop := w.homes["shop"]
-	lacks := func(p *process) bool { return !p.program.options[shop.number].Has("hold") }
-	return w.program.options[shop.number].Has("hold") && !slices.ContainsFunc(shop.processes, lacks)
+	continues := func(p *process) bool { return p.program.options[shop.number].Has("continue") }
+	return !w.program.options[shop.number].Has("continue") && !slices.ContainsFunc(shop.processes, continues)
 }
 
 // change deploys a change to the shop, if that is up and the flag is not set yet.

@@ -28,11 +28,11 @@ var (
 	// A request may repeat its payment, and so may a consumer that can't check. Such a consumer's message may pass lost ones.
 	untilItIsKnown = exempt("until-it-is-known", "guarantees.md",
 		"It overtakes the lost work, and a payment has only its idempotency key at the provider to protect it.")
-	// A message has lost its turn at the consumer whose dead letter it was.
-	lettersArePassed = exempt("letters-are-passed", "guarantees.md", "Without `HoldKey`, later messages overtake a dead letter")
+	// A message has lost its turn at the consumer whose dead letter it was, if its program has asked for that, or calls a consumer's own Deliver.
+	lettersArePassed = exempt("letters-are-passed", "guarantees.md", "With `ContinueKey`, later messages overtake a dead letter")
 	// With HoldKey, that holds for two classes of letters.
 	keyHoldsNothing = exempt("key-holds-nothing", "flow.md", "A letter for a reused or expired idempotency key holds nothing.")
-	// Without HoldKey, a credit that was sent before the deployment of its handler has no turn.
+	// With ContinueKey, a credit that was sent before the deployment of its handler has no turn.
 	unhandledIsPassed = exempt("unhandled-is-passed", "guarantees.md", "or a message whose [type has no handler](types.md#types).")
 	// With Abandon, an invoice whose own payment has met a fault need not be paid or booked.
 	abandons = exempt("abandons", "guarantees.md", "An unknown outcome is repeated only if the [recovery path](payments.md#recovery-paths) allows it.")

@@ -151,7 +151,7 @@ func (a *audit) awaitsHandler(consumer string, one sentCopy) bool {
 	if at := slices.Index(ahead, one); at >= 0 && a.ledger.passable[lineOf(consumer, one.id)] == nil { // a redrive puts it behind the later ones
 		ahead = ahead[:at]
 	}
-	return a.noHandler && mentions(a.story, "hold") &&
+	return a.noHandler &&
 		slices.ContainsFunc(ahead, func(first sentCopy) bool { return first.unhandled && first.of.account() == one.of.account() })
 }
 

@@ -45,7 +45,7 @@ func (w *world) hasCause(r reader, l letter) bool {
 	case class == dedup.ClassInvalidKey:
 		return sent.Format != "" || l.intent.Has("credit")
 	case class == dedup.ClassPermanent && l.intent.Has("credit") && triage.FlawOf(l.Letter) == triage.NoHandler: // it holds its key
-		return mentions(w.story, "hold")
+		return true
 	case class == dedup.ClassKeyReused:
 		return r.topic == topicOrders && slices.ContainsFunc(w.ledger.copies, func(one sentCopy) bool { return one.of == l.intent && one.cents != orderCents })
 	case class == dedup.ClassExpired:

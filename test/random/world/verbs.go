@@ -47,12 +47,13 @@ const (
 //	message-ids                    the receiver of events takes their message IDs for keys
 //	loops                          "auditing" and "paying" are loops of the program's own, and the broker deletes nothing
 //	fed                            loops of the program's own feed all consumers of each service, and the broker deletes nothing
+//	retention                      consumers state a Retention, so that claims are swept although the broker keeps messages for ever
 //	tenants                        each account is a tenant of the orders
 //	joined                         on real servers, handlers book through the handle of Joined
 var opening = verb{"open", 0, func(*world, step) {}, "mall", []string{
 	"50 paying", "50 manual reconciler", "25 reminders", "15 job", "40 payments-apart", "30 depot-apart", "40 forever", "40 made-keys message-ids",
 	"15 abandon retry-failure", "40 adyen paypal checkout-com gocardless", "20 pivot", "10 dues", "30 loops fed", "30 asks",
-	"25 tenants", "40 joined",
+	"25 tenants", "40 joined", "30 retention",
 }}
 
 // verbs are described where they are carried out. These words give a message a cause to fail, which lasts until "fix":
@@ -82,7 +83,7 @@ var verbs = []verb{
 	{"hook", 2, (*world).call, "next h", []string{refusals}},
 	{"retry", 3, (*world).retry, "earlier r b h", nil},
 	// deploy.go
-	{"deploy", 8, (*world).deploy, "shop " + services, []string{"60 hold hold no-defer", "35 lanes", "45 batch batch handle-all", "30 roll"}},
+	{"deploy", 8, (*world).deploy, "shop " + services, []string{"45 hold continue continue", "20 no-defer", "35 lanes", "45 batch batch handle-all", "30 roll"}},
 	{"add", 2, (*world).addMailer, "mailer", nil},
 	{"rebuild", 3, (*world).rebuild, "billing", nil},
 	{"replace", 2, (*world).replace, "billing", nil},

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/testing/fakeprovider"
 	"github.com/oncebox/oncebox/test/random/world/site"
 )
@@ -124,6 +125,9 @@ func (w *world) close() {
 
 // keeps returns how long the broker keeps a message, or zero for ever.
 func (w *world) keeps() time.Duration {
+	if w.setup.Has("retention") {
+		w.program.retention = consumer.DefaultRetention
+	}
 	if w.setup.Has("forever") || w.omitted.lets(loopSeesNoLoss, w.setup.HasAny("loops", "fed")) {
 		return 0
 	}

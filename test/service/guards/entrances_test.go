@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -57,6 +58,10 @@ type entrance struct {
 	calls func(ctx context.Context, b *bed, parts *sync.WaitGroup) error
 	// alone means that no consumer is part of it.
 	noDefer, alone bool
+	// wired means that the program has made its consumer, and not the service.
+	wired bool
+	// refusesOrder is a part of the refusal, if it can't keep a stated order.
+	refusesOrder string
 	// except has the guards that are not tried here, with the name of the test that does, or the reason why none must.
 	except map[guard]string
 }
@@ -66,6 +71,24 @@ const (
 	clientsKeys = "its keys are its clients', and it has no topic and no types that a deployment could change"
 )
 
+var (
+	ofCommands = map[guard]string{
+		reuse: "a saga makes one command for each key", order: "a saga sends its next command only after the answer", types: "a saga names its commands exactly",
+		horizons: "a command that is older than its consumer's retention does not run",
+	}
+	// ofCallers are the cells of what takes no messages.
+	ofCallers = map[guard]string{
+		renames: "the name of an endpoint or a job is under no contract yet", reuse: "its fingerprint is always the whole request, or the time of the run",
+		horizons: "no broker delivers its work again", order: "its callers decide the order", types: "it takes no messages",
+	}
+)
+
+// with returns the cells of both.
+func with(shared, own map[guard]string) map[guard]string {
+	maps.Insert(own, maps.All(shared))
+	return own
+}
+
 var entrances = []*entrance{
 	{name: "Postgres", covers: "broker/sqlqueue Handle", broker: tables, add: handling, send: publishing},
 	{name: "Kafka", covers: "broker/kafka", broker: onKafka, add: handling, send: publishing},
@@ -73,43 +96,49 @@ var entrances = []*entrance{
 	{name: "NATS without deferral", broker: onNATS, add: handling, send: publishing, noDefer: true},
 	{name: "RabbitMQ", covers: "broker/amqp", broker: onRabbitMQ, add: handling, send: publishing},
 	{name: "RabbitMQ without deferral", broker: onRabbitMQ, add: handling, send: publishing, noDefer: true},
-	{name: "SQS", covers: "consumer/sqs", broker: onSQS, add: handling, send: publishing},
-	{name: "SQS without deferral", broker: onSQS, add: handling, send: publishing, noDefer: true},
+	{name: "SQS", covers: "consumer/sqs", broker: onSQS, add: handling, send: publishing, refusesOrder: "use a FIFO queue"},
+	{name: "SQS without deferral", broker: onSQS, add: handling, send: publishing, noDefer: true, refusesOrder: "use a FIFO queue"},
 	{name: "Watermill", covers: "broker/pubsub", broker: channels, add: handling, send: publishing},
-	{name: "Lambda", covers: "sqs.Lambda", broker: onSQS, add: handling, send: publishing, calls: mapping},
+	{name: "Lambda", covers: "sqs.Lambda", broker: onSQS, add: handling, send: publishing, calls: mapping, refusesOrder: "ContinueKey"},
 	{name: "batches", covers: "HandleAll", broker: tables, add: batching, send: publishing},
 	{name: "leased", covers: "HandleLeased", broker: tables, add: leasing, send: publishing},
-	{name: "commands", covers: "HandleCommand", broker: tables, add: obeying, send: commanding},
-	{name: "leased commands", covers: "HandleCommandLeased", broker: tables, add: obeyingLeased, send: commanding},
+	{name: "commands", covers: "HandleCommand", broker: tables, add: obeying, send: commanding, except: ofCommands},
+	{name: "leased commands", covers: "HandleCommandLeased", broker: tables, add: obeyingLeased, send: commanding, except: ofCommands},
 	{name: "cqrs", covers: "Events EventGroups Commands", broker: channels, add: processing, send: publishing, except: map[guard]string{
 		brake:    "its subscriber is the program's own, which repeats one message until it is settled",
 		contract: "TestEvents_RefuseADeploymentThatWouldForgetItsClaims",
+		order:    "it has no deferral, so it can't hold a key", types: "its processor chooses the handler, by the exact name",
 	}},
 	{name: "a loop in front", covers: "consumer/loop", broker: ownLoop, add: feeding, send: publishing},
 	{name: "a loop in front, without deferral", broker: ownLoop, add: feeding, send: publishing, noDefer: true},
-	{name: "a client's own loop", broker: channels, add: looping, send: publishing, except: map[guard]string{
+	{name: "a client's own loop", broker: channels, add: looping, send: publishing, wired: true, except: map[guard]string{
 		brake:    "it retries one message until that is settled",
-		contract: "TestDeliver_ReportsItsTopics",
+		contract: "TestDeliver_ReportsItsTopics", renames: "it only warns", order: "it has no deferral, so it can't hold a key", types: "its handler takes bytes",
 	}},
-	{name: "endpoints", covers: "Endpoint", broker: tables, add: answering, send: requesting, alone: true, except: map[guard]string{
+	{name: "the middleware", broker: channels, add: routing, send: publishing, wired: true, except: map[guard]string{
+		brake:    "its subscriber is the program's own, which repeats one message until it is settled",
+		contract: "TestMiddleware_RefusesAChangeUntilItIsAccepted", types: "its handler takes every message",
+	}},
+	{name: "endpoints", covers: "Endpoint", broker: tables, add: answering, send: requesting, alone: true, except: with(ofCallers, map[guard]string{
 		brake: noBacklog, contract: clientsKeys, redrive: "a failure leaves nothing behind, and its client sends the request again",
 		stuck: "nothing of it waits for an operator",
-	}},
-	{name: "leased endpoints", covers: "Guard", broker: tables, add: guarding, send: requesting, alone: true, except: map[guard]string{
+	})},
+	{name: "leased endpoints", covers: "Guard", broker: tables, add: guarding, send: requesting, alone: true, except: with(ofCallers, map[guard]string{
 		brake: noBacklog, contract: clientsKeys, redrive: "TestEndpoint_ParksARefusalThatRepeatsALeasedRun",
 		restores: "TestSurroundings_ARestoreChargesNothingTwice",
-	}},
+	})},
 	{name: "webhooks", covers: "Webhook", broker: tables, add: hooking, send: requesting, except: map[guard]string{
 		brake: noBacklog, contract: clientsKeys, outages: "TestIngest_StoreThatIsDownMakesTheSenderTryAgain",
 		waiting: "TestIngest_BodyThatDoesNotEndIsGivenUpInTime", pools: "TestOutage_ManyRequestsWaitAndOneAsks",
+		reuse: "its sender's ID stands for the event", types: "its sender names the types exactly",
 	}},
-	{name: "jobs", covers: "AddJob Job", broker: tables, add: scheduling, send: func(context.Context, *bed, []Order) {}, alone: true, except: map[guard]string{
+	{name: "jobs", covers: "AddJob Job", broker: tables, add: scheduling, send: func(context.Context, *bed, []Order) {}, alone: true, except: with(ofCallers, map[guard]string{
 		brake: "it has one run at a time", contract: "TestJob_AnotherScheduleNeitherRunsAtOnceNorOverlaps",
 		redrive: "TestJob_ARunThatAPersonReopensIsDoneAgain", erasure: "a run has no payload and no answer",
 		restores: "TestRestore_ARunFromBeforeItWaitsForAnOperator", stuck: "TestJob_WithBadSQLHasFailedAndIsNoUnknownOutcome",
 		outages: "TestJob_AnOutageOfAnotherDatabaseUsesNoAttempts", pools: "it has one run at a time",
 		waiting: "TestJob_ThatHangsNeedsAnOperatorAndIsLoggedOnce",
-	}},
+	})},
 }
 
 func server(t *testing.T, variable string) string {
@@ -294,6 +323,27 @@ func looping(b *bed) {
 		}
 		return nil
 	})
+}
+
+// routing has a router of the program's own. The service lends its store and its relay.
+func routing(b *bed) {
+	billing, err := consumer.New(b.s.Store(), consumer.Config{
+		Name: b.consumer, Key: consumer.JSONFields("id"), MaxAttempts: b.attempts, HandlerTimeout: b.timeout, Logger: b.logger(),
+		Tracer: sdktrace.NewTracerProvider().Tracer("test"),
+	})
+	require.NoError(b.t, err)
+	from, err := b.on.(pubsub.Broker).Subscriber("")
+	require.NoError(b.t, err)
+	if b.ordered {
+		from, err = billing.Defer(from, consumer.DeferConfig{OrderingKey: func(*message.Message) string { return "account" }})
+		require.NoError(b.t, err)
+	}
+	router, err := message.NewRouter(message.RouterConfig{}, watermill.NewSlogLogger(b.logger()))
+	require.NoError(b.t, err)
+	router.AddConsumerHandler(b.consumer, b.orders, from, func(msg *message.Message) error {
+		return b.handleOwn(msg.Context(), msg.Payload)
+	}).AddMiddleware(billing.Middleware)
+	b.s.Go(router.Run)
 }
 
 // handleOwn is handle outside of the service.

@@ -40,11 +40,17 @@ const (
 	pools    guard = "connections"
 	waiting  guard = "waiting"
 	causes   guard = "cause"
+	renames  guard = "rename"
+	reuse    guard = "reused key"
+	horizons guard = "horizon"
+	order    guard = "order"
+	types    guard = "types"
 )
 
 var guards = map[guard]func(*bed){
 	brake: brakes, contract: keepsItsContract, outages: outlastsAnOutage, redrive: redrives, erasure: erases, restores: holdsOldWork,
 	traces: passesATraceOn, stuck: needsAnOperator, pools: takesFewConnections, waiting: endsAHandlerThatWaits, causes: logsTheCause,
+	renames: refusesARename, reuse: keepsAReusedKey, horizons: outlastsItsBroker, order: holdsAnOrder, types: takesOnlyItsType,
 }
 
 func bug(context.Context, string) error { return errors.New("a bug") }

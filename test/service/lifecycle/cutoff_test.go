@@ -217,7 +217,7 @@ func over(t *testing.T, on broker.Broker) (broker.Broker, *wire.Wire) {
 
 func TestCutOff_FromTheBrokerARelayLeavesItsBucketsToAnotherAndReturns(t *testing.T) {
 	onEach(t, "Kafka NATS RabbitMQ", func(t *testing.T, b *bed) {
-		b.relays = true
+		b.relays, b.configure = true, func(c *oncebox.Config) { c.BrokerName = "behind two addresses" }
 		direct, err := b.broker()
 		require.NoError(t, err)
 		cut, way := over(t, direct)

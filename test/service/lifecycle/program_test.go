@@ -122,7 +122,9 @@ type program struct {
 	// These are optional.
 	pool   *pgxpool.Pool
 	adjust func(broker.Broker) broker.Broker
-	relays bool
+	// configure sets what the last release, which compiles this file too, does not have.
+	configure func(*oncebox.Config)
+	relays    bool
 }
 
 // role is a consumer. Its unexported fields don't reach another process.
@@ -236,7 +238,11 @@ func serve[Tx any](ctx context.Context, p program, log io.Writer, db oncebox.Dat
 	}
 	logger := slog.New(slog.NewTextHandler(log, nil))
 	isShop := p.Roles[0].Name == selling || p.Roles[0].Name == till
-	s := oncebox.New(db, oncebox.Config{Broker: on, NoSignals: true, NoSweeper: true, NoRelay: !isShop && !p.relays, NoMetrics: true, LookEvery: -1, Logger: logger})
+	config := oncebox.Config{Broker: on, NoSignals: true, NoSweeper: true, NoRelay: !isShop && !p.relays, NoMetrics: true, LookEvery: -1, Logger: logger}
+	if p.configure != nil {
+		p.configure(&config)
+	}
+	s := oncebox.New(db, config)
 	if text := p.Roles[0].unreadable; text != "" {
 		oncebox.Describe(s, oncebox.Type[Entry]{Decode: func(payload []byte) (e Entry, err error) {
 			if bytes.Contains(payload, []byte(text)) {
@@ -255,6 +261,7 @@ func serve[Tx any](ctx context.Context, p program, log io.Writer, db oncebox.Dat
 		s.Configure(func(c *oncebox.Settings) {
 			c.Group, c.MaxAttempts, c.HandlerTimeout = p.groupOf(r.Name), 1, p.AckTimeout/2
 			c.StartNow, c.StartAt, c.Rebuilds, c.Republish = r.startNow, r.startAt, r.Rebuilds, r.republish
+			c.Retention = consumer.DefaultRetention // some scenes need swept claims, also of a topic that keeps its messages for ever
 			if r.edit != nil {
 				r.edit(c)
 			}

@@ -8,7 +8,10 @@ import (
 	"sync/atomic"
 	"testing"
 
+	natsgo "github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -35,18 +38,33 @@ func TestStart_WarnsOnlyOfABrokerThatCanDropAMessage(t *testing.T) {
 	})
 }
 
-func TestStart_WarnsOfOneReplicaInACluster(t *testing.T) {
+func TestStart_CreatesThreeReplicasInAClusterAndWarnsOfOne(t *testing.T) {
 	b := setup(t, onNATS)
-	alone := b.start(role{Name: witness})
 	_, cluster := ownnats.JetStreams(t)
 	b.adjust = func(broker.Broker) broker.Broker { return nats.Broker{URL: cluster, Create: true} }
+	creator := b.start(role{Name: billing})
+	creator.stop()
+	require.NotContains(t, creator.String(), canLose)
+
+	conn, err := natsgo.Connect(cluster)
+	require.NoError(t, err)
+	defer conn.Close()
+	js, err := jetstream.New(conn)
+	require.NoError(t, err)
+	name, err := js.StreamNameBySubject(t.Context(), b.topic())
+	require.NoError(t, err)
+	stream, err := js.Stream(t.Context(), name)
+	require.NoError(t, err)
+	config := stream.CachedInfo().Config
+	require.Equal(t, 3, config.Replicas)
+	config.Replicas = 1
+	_, err = js.UpdateStream(t.Context(), config)
+	require.NoError(t, err)
 	b.start(role{Name: billing}).says("one replica in a cluster")
-	require.NotContains(t, alone.String(), canLose)
 }
 
-func TestStart_WarnsOfOneReplicaInAClusterOfKafka(t *testing.T) {
+func TestStart_CreatesReplicasInAClusterOfKafkaAndWarnsOfOne(t *testing.T) {
 	b := setup(t, settings["Kafka"])
-	alone := b.start(role{Name: witness})
 	first, err := kafkad.Start(t.Context(), kafkad.Config{Dir: t.TempDir()})
 	require.NoError(t, err)
 	t.Cleanup(first.Kill)
@@ -54,8 +72,22 @@ func TestStart_WarnsOfOneReplicaInAClusterOfKafka(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(second.Kill)
 	b.adjust = func(broker.Broker) broker.Broker { return kafka.Broker{Addresses: first.Address(), Create: true} }
-	b.start(role{Name: billing}).says("one replica in a cluster")
-	require.NotContains(t, alone.String(), canLose)
+	client, err := kgo.NewClient(kgo.SeedBrokers(first.Address()))
+	require.NoError(t, err)
+	defer client.Close()
+	admin := kadm.NewClient(client)
+	b.until("both brokers are there", func() bool {
+		cluster, err := admin.BrokerMetadata(t.Context())
+		return err == nil && len(cluster.Brokers) == 2
+	})
+	b.start(role{Name: billing}).stop()
+	created, err := admin.ListTopics(t.Context(), b.topic())
+	require.NoError(t, err)
+	require.Equal(t, 2, created[b.topic()].Partitions.NumReplicas())
+
+	_, err = admin.CreateTopic(t.Context(), 1, 1, nil, b.topicOf(witness))
+	require.NoError(t, err)
+	b.start(role{Name: witness}).says("one replica in a cluster")
 }
 
 // unaware is a connection to a Kafka broker that does not know a topic when it is first asked for its settings.

@@ -97,7 +97,7 @@ func TestMerge_WhatConsumersReportByThemselvesContradictsNothing(t *testing.T) {
 		return rules
 	}
 	require.Empty(t, differs("hooks", design.Action{Name: "commands", Fingerprint: running(true)}))
-	require.Equal(t, []string{"differs-fingerprint"}, differs("hooks", design.Action{Name: "billing", Fingerprint: running(true)}))
+	require.Equal(t, []string{"differs-fingerprint"}, differs("hooks", design.Action{Name: "billing", Fingerprint: running(false)}))
 	require.Empty(t, differs("service", design.Action{Name: "totals", Fingerprint: running(true), Retention: running(month)}))
 	require.Equal(t, []string{"differs-retention"}, differs("service", design.Action{Name: "payments", Retention: running(month)}), "it has a Horizon")
 

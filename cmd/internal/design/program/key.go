@@ -247,6 +247,9 @@ func (r *reader) fingerprint(g *guard, config syntax.Value) {
 	if !set {
 		if r.unset(config, "Fingerprint") {
 			g.Fingerprint = known(false, "")
+			if g.Kind == design.Message && g.Key.Known() && r.unset(config, "NoFingerprint") { // its payload is compared
+				g.Fingerprint = known(true, "")
+			}
 		}
 		return
 	}

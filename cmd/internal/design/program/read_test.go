@@ -71,7 +71,7 @@ func TestRead_WhatIsBesideTheHandlers(t *testing.T) {
 	}
 	require.Contains(t, imports, "github.com/ThreeDotsLabs/watermill-kafka/v3/pkg/kafka")
 	require.NotContains(t, imports, "example.com/settings/billing", "it is the program's own")
-	require.Equal(t, []string{"kafka-newest-offset", "kafka-adapter", "no-fingerprint"}, rules(facts.Noted))
+	require.Equal(t, []string{"kafka-newest-offset", "kafka-adapter"}, rules(facts.Noted))
 	require.Contains(t, facts.Noted[1].Text.String(), "Use consumer/kafka")
 	require.Contains(t, facts.Noted[1].Text, document.Span{Text: "consumer/kafka", Style: document.Mono})
 	require.Contains(t, facts.Noted[1].Text, document.Span{
@@ -100,8 +100,7 @@ func unfinished() { bills.`+"Unknown(1, missing)\n}"), 0o600))
 	require.ErrorContains(t, err, "broken.go:1")
 	require.Len(t, facts.Actions, 1)
 	require.Equal(t, "bills", facts.Actions[0].Name)
-	require.Equal(t, []string{"no-fingerprint"}, rules(facts.Noted))
-	require.Equal(t, "bills", facts.Noted[0].About)
+	require.True(t, facts.Actions[0].Fingerprint.Is, "its payload is compared")
 
 	_, err = program.Read(filepath.Join(dir, "missing"))
 	require.ErrorContains(t, err, "missing")

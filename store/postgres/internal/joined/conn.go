@@ -75,7 +75,9 @@ func (c *conn) run(ctx context.Context, query string, statement func(on session)
 	if c.handler == nil && c.watch != nil {
 		defer func() { c.watch.Ran(c.watched, query, err) }()
 	} else if c.handler == nil {
-		c.outside(ctx, query)
+		if err := c.outside(ctx, query); err != nil {
+			return err
+		}
 	}
 	switch {
 	case c.handler != nil:

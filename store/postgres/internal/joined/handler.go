@@ -115,6 +115,20 @@ func (s *Savepoints) Explain(err error) error {
 	return fmt.Errorf("%w; an earlier statement was cut short by its context, which ends the handler's transaction", err)
 }
 
+// Refuser is [Refuse] for one handler. In observe mode it only tells the watch, and returns nil.
+type Refuser func(ctx context.Context, why error) error
+
+// RefuserOf returns the Refuser of a handler.
+func RefuserOf[T Execer](handler HandlerOn[T]) Refuser {
+	return func(ctx context.Context, why error) error {
+		if watch, _ := handler.Observed(); watch != nil {
+			watch.Tell(why)
+			return nil
+		}
+		return Refuse(ctx, handler, why)
+	}
+}
+
 // Refuse forbids COMMIT, and returns why.
 func Refuse[T Execer](ctx context.Context, of HandlerOn[T], why error) error {
 	return use(ctx, of, func(_ T, all *Savepoints) error { return all.refuse(why) })

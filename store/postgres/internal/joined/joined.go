@@ -23,8 +23,8 @@ import (
 const mostIdle = 1024
 
 // Open returns the handle. find returns the handler of a context if its transaction is one of pool, and otherwise nil.
-// outside is told of each statement that goes to the pool, and limited of a limit that is set on the handle.
-func Open(pool *sql.DB, find func(context.Context) Handler, outside func(ctx context.Context, query string), limited func(most int)) *sql.DB {
+// outside may refuse each statement that would go to the pool, and limited is told of a limit that is set on the handle.
+func Open(pool *sql.DB, find func(context.Context) Handler, outside func(ctx context.Context, query string) error, limited func(most int)) *sql.DB {
 	c := &connector{pool: pool, find: find, outside: outside, limited: limited, shared: make(map[string]*sharedStmt)}
 	c.handle = sql.OpenDB(c)
 	c.handle.SetMaxIdleConns(mostIdle)
@@ -52,7 +52,7 @@ func PoolOf(db *sql.DB) *sql.DB {
 type connector struct {
 	pool, handle *sql.DB
 	find         func(context.Context) Handler
-	outside      func(ctx context.Context, query string)
+	outside      func(ctx context.Context, query string) error
 	limited      func(most int)
 	// seats has a value for each session on the pool. It is nil unless the handle was given a limit.
 	seats atomic.Pointer[chan struct{}]

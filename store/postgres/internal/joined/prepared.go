@@ -79,10 +79,13 @@ func (s *stmt) route(ctx context.Context) (_ *sql.Stmt, err error) {
 	if err := c.route(ctx); err != nil || c.handler != nil || c.watch != nil || c.pinned != nil {
 		return nil, err
 	}
+	if err := c.outside(ctx, s.query); err != nil {
+		return nil, err
+	}
 	if err := c.awaitSeat(ctx); err != nil {
 		return nil, err
 	}
-	if c.outside(ctx, s.query); s.shared == nil {
+	if s.shared == nil {
 		if s.shared, err = c.share(ctx, s.query); err != nil {
 			return nil, err
 		}

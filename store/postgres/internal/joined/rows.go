@@ -29,7 +29,7 @@ type columns struct {
 	// open has the types until they are asked for, which they rarely are.
 	open *sql.Rows
 	// row is the current one.
-	row []driver.Value //nolint:unused // from Go 1.27 on
+	row []driver.Value
 }
 
 func columnsOf(open *sql.Rows) columns {

@@ -57,6 +57,11 @@ func FirstWrite(sql string) string {
 		case "insert", "update", "delete", "merge":
 			begins = begins || inWith
 		case "truncate", "copy", "call":
+		case "do": // its body is a constant
+			if begins {
+				return "DO"
+			}
+			continue
 		default:
 			continue
 		}

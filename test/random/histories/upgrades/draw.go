@@ -206,7 +206,7 @@ func (d *drawing) deploy(verb string) {
 		d.send(d.producers[0].With(d.oneOf(d.kinds)))
 	}
 	how := d.some([]chance{{"overlap", 25}})
-	if verb == "upgrade" && d.in(70) {
+	if verb == "upgrade" { // this tree needs its last migration
 		how = how.With("migrate")
 	}
 	if slices.ContainsFunc(d.story, func(one script.Step) bool { return one.Has("second") }) && d.in(50) {
