@@ -196,7 +196,7 @@ func TestDoctor_SettingsOfRolesCountThatWriteToTheStore(t *testing.T) {
 		defer drop()
 		b.exec(`ALTER ROLE ` + role + ` SET synchronous_commit = off`)
 	}
-	found := subjects(b.ownFindings(), "not-durable")
+	found := subjects(b.examine(), "not-durable")
 	require.Contains(t, found, "role "+b.db.Schema+"_insert synchronous_commit")
 	require.NotContains(t, found, "role "+b.db.Schema+"_select synchronous_commit")
 }

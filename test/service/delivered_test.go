@@ -1,3 +1,5 @@
+//go:build !nokafka && !norabbitmq
+
 package service_test
 
 import (

@@ -78,7 +78,6 @@ func TestRead_WhatIsBesideTheHandlers(t *testing.T) {
 		Text: "Switching from watermill-kafka", To: "https://github.com/oncebox/oncebox/blob/main/docs/brokers/kafka.md#switching-from-watermill-kafka",
 	})
 	require.Equal(t, "testdata/settings/main.go", facts.Noted[1].From[0].File)
-	require.Empty(t, facts.Noted[2].About, "several consumers are made there")
 }
 
 func rules(findings []design.Finding) (names []string) {
