@@ -69,8 +69,8 @@ func (w *world) deploy(s step) {
 		return
 	}
 	w.program.options[db.number] = s.Words
-	if db == w.homes["shop"] && s.Has("continue") {
-		w.ledger.endHolding()
+	if db == w.homes["shop"] {
+		w.ledger.endHolding(s.Words)
 	}
 	for _, r := range w.readers(w.program) {
 		if s.HasAny("lanes", "hold") && w.homes[r.service] == db && !w.readsItself(r) {
@@ -80,11 +80,17 @@ func (w *world) deploy(s step) {
 	w.restart(db, s.Has("roll"))
 }
 
-// holdsKeys reports whether no process of the shop has ContinueKey.
-func (w *world) holdsKeys() bool {
+// holdsKey reports whether a dead letter holds the key of an order or a price, under the words of a deployment. By default, a later version
+// of a price goes on, and makes the letter stale.
+func holdsKey(options words, of *intent) bool {
+	return options.Has("hold") || !options.Has("continue") && of.Verb != "price"
+}
+
+// holdsKey reports whether that is so in every process of the shop.
+func (w *world) holdsKey(of *intent) bool {
 	shop := w.homes["shop"]
-	continues := func(p *process) bool { return p.program.options[shop.number].Has("continue") }
-	return !w.program.options[shop.number].Has("continue") && !slices.ContainsFunc(shop.processes, continues)
+	continues := func(p *process) bool { return !holdsKey(p.program.options[shop.number], of) }
+	return holdsKey(w.program.options[shop.number], of) && !slices.ContainsFunc(shop.processes, continues)
 }
 
 // change deploys a change to the shop, if that is up and the flag is not set yet.

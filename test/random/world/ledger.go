@@ -202,9 +202,9 @@ func (l *ledger) endResending() {
 	}
 }
 
-func (l *ledger) endHolding() {
+func (l *ledger) endHolding(options words) {
 	for _, one := range l.intents {
-		one.holds = false
+		one.holds = one.holds && holdsKey(options, one)
 	}
 }
 

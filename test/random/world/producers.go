@@ -41,7 +41,7 @@ const orderCents = 100
 func (w *world) send(s step) {
 	s.Verb = "send"
 	if one := w.ledger.begin(s); one != nil {
-		one.holds = w.holdsKeys()
+		one.holds = w.holdsKey(one)
 		w.sendCopy(one, orderCents, s.Has("unreadable"))
 	}
 }
@@ -86,7 +86,7 @@ func (w *world) price(s step) {
 	if s.Has("late") {
 		one.version = 1000 - len(w.ledger.intents)
 	}
-	one.holds = w.holdsKeys()
+	one.holds = w.holdsKey(one)
 	w.ledger.prices = append(w.ledger.prices, sentCopy{of: one, id: w.produce(topicPrices, "article", price{s.Name, "article", one.version})})
 	if s.Has("twice") {
 		w.produce(topicPrices, "article", price{s.Name, "article", one.version})
