@@ -88,5 +88,6 @@ func TestLoops_PubSubCallsFromAThousandGoroutinesOnASmallPool(t *testing.T) {
 		return !slices.ContainsFunc(server.Messages(), func(m *pstest.Message) bool { return m.Acks == 0 })
 	})
 	b.until("the poison is a dead letter", func() bool { return b.number(`SELECT count(*) FROM oncebox.dead_letter`) > 0 })
+	b.until("those that have waited behind it have run", func() bool { return b.number(`SELECT count(*) FROM oncebox.inbox_deferred`) == 0 })
 	b.hasInvoices(distinct - 1)
 }
