@@ -238,3 +238,25 @@ func bill(*message.Message) error { return nil }
 	require.Len(t, actions, 1)
 	require.Equal(t, design.Transaction, actions[0].Guard.Is)
 }
+
+func TestRead_AFindingNamesAConsumerOnlyIfNoOtherIsMadeThere(t *testing.T) {
+	t.Parallel()
+	for calls, about := range map[string]string{`guard("bills")`: "bills", `guard("bills"); guard("mails")`: ""} {
+		dir := t.TempDir()
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(`package main
+import (
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/google/uuid"
+	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup"
+)
+func guard(name string) {
+	consumer.New(nil, consumer.Config{Name: name, Key: consumer.KeyFunc(func(*message.Message) (dedup.Key, error) { return dedup.Key{ID: uuid.NewString()}, nil })})
+}
+func main() { `+calls+` }`), 0o600))
+		facts, err := program.Read(dir)
+		require.NoError(t, err)
+		require.Equal(t, []string{"varying-key"}, rules(facts.Noted))
+		require.Equal(t, about, facts.Noted[0].About, calls)
+	}
+}
