@@ -91,7 +91,7 @@ func (p *plan) script() string {
 		groups[flags] = append(groups[flags], "./"+dir)
 	}
 	script := "status=0\n"
-	for _, flags := range []string{inPairs + " -race", singly + " -race", singly, inThrees} { // the library's own tests fail soonest
+	for _, flags := range []string{inThrees, inPairs + " -race", singly + " -race", singly} { // most packages in the least time come first
 		if len(groups[flags]) == 0 {
 			continue
 		}
