@@ -24,8 +24,8 @@ type Message = store.Message
 // says what happens to a repeated ID. On database/sql and in WithTx the store can't see savepoints, so it stores a
 // message again that a later call repeats.
 //
-// On Postgres, triggers give a message its place in the outbox, or start its Delay, at COMMIT. Both happen at the append instead
-// after SET CONSTRAINTS ALL IMMEDIATE. So does the latter in a transaction that ends read-only, and in a role without UPDATE on outbox_delayed.
+// On Postgres, triggers give a message its place in the outbox, or start its Delay, at COMMIT. The delay counts from the append instead
+// after SET CONSTRAINTS ALL IMMEDIATE, in a transaction that ends read-only, and in a role without UPDATE on outbox_delayed.
 func Append(ctx context.Context, to store.Appender, messages ...Message) error {
 	if to == nil {
 		return errors.New("append: store: missing")

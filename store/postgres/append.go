@@ -64,7 +64,7 @@ const appendStaged = `
 INSERT INTO oncebox.outbox_staged (bucket, message_id, topic, ordering_key, headers, payload)
 VALUES ($1, $2, $3, $4, $5, $6)`
 
-// enterStaged moves the staged messages into the outbox now, and later ones at once. That precedes what may end writing.
+// enterStaged moves the staged messages into the outbox now. That precedes what may end writing.
 const enterStaged = `SET CONSTRAINTS oncebox.outbox_staged_enters_at_commit IMMEDIATE`
 
 // lockOrderingKey serializes transactions that append under the same key.
