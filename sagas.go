@@ -3,6 +3,7 @@ package oncebox
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"reflect"
@@ -51,6 +52,9 @@ func (s *Service[Tx]) Performer(name string, recovery consumer.Recovery) (made s
 	s.add(func() error {
 		settings, wrong := s.settingsOf(name, &recovery)
 		settings.Key = consumer.NoMessages()
+		if settings.Isolation > sql.LevelReadCommitted {
+			wrong = errors.Join(wrong, errLevelOfSteps)
+		}
 		leased, err := consumer.NewLeased(s.db.store, settings.LeasedConfig)
 		if err == nil {
 			made = leased

@@ -3,7 +3,6 @@ package consumer
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"reflect"
@@ -88,9 +87,6 @@ func (c LeasedConfig) validate() error {
 	if c.Wait != 0 {
 		wrong = append(wrong, errors.New("Wait: a leased claim has no transaction to wait for; use BusyHold"))
 	}
-	if c.Isolation > sql.LevelReadCommitted {
-		wrong = append(wrong, errors.New("Isolation: the writes after a leased call are READ COMMITTED, since a conflict would leave it unbooked; lock the rows that they read"))
-	}
 	if c.Lease > 0 && c.Lease < time.Second {
 		wrong = append(wrong, fmt.Errorf("Lease: %v is shorter than a second: a pause of the process would lose it", c.Lease))
 	}
@@ -134,7 +130,7 @@ func NewLeased(st LeasedStore, config LeasedConfig) (*Leased, error) {
 	if !chosen && bounds.ValueBytes > 0 {
 		config.Answers.MaxBytes = min(config.Answers.MaxBytes, bounds.ValueBytes)
 	}
-	wrong := errors.Join(config.validate(), config.needs(found), config.Answers.keeps(bounds))
+	wrong := errors.Join(config.validate(), config.needs(found), config.Answers.keeps(bounds), engine.CheckIsolation(found, config.Isolation))
 	if config.Mode == dedup.Observe {
 		wrong = errors.Join(engine.CheckTransactions(found, true), engine.CheckHandlerTimeout(found, config.HandlerTimeout), wrong)
 	}

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"strings"
@@ -155,6 +156,8 @@ type Ending struct {
 	// Entity and Version are those of the claim. A [Versioned] store raises the version with a success, or if the outcome is unknown.
 	Entity  [16]byte
 	Version int64
+	// Isolation is the level of the transaction, as in [Claim].
+	Isolation sql.IsolationLevel
 }
 
 // Verb returns the verb that records this ending as a resolution.

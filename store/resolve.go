@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
@@ -78,6 +79,8 @@ type Resolution struct {
 	Retention time.Duration
 	// Who and Why are the author and the reason, each 1 to 255 bytes. Required.
 	Who, Why string
+	// Isolation is the level of the transaction, as in [Claim].
+	Isolation sql.IsolationLevel
 }
 
 // Validate checks the resolution. The error omits the values of Who and Why.

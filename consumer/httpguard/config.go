@@ -92,7 +92,7 @@ type Config struct {
 	// server's WriteTimeout must exceed it. In Observe mode the context ends with the request's instead.
 	// Defaults to 30 s.
 	HandlerTimeout time.Duration
-	// Isolation is the level of a transactional handler's transaction; see [consumer.Config]. Defaults to the database's.
+	// Isolation is the level of the handler's transaction, or of the writes of consumer.Settle; see [consumer.Config]. Defaults to the database's.
 	Isolation sql.IsolationLevel
 	// Lease is how long retries must wait after a process has died. It is also the longest Retry-After for a retry
 	// that arrives while the handler runs. Defaults to 30 s.

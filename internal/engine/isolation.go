@@ -56,6 +56,15 @@ func (c *Core) learnLevel(ctx context.Context, deliveries ...*delivery) error {
 	return nil
 }
 
+// levelOfWrites returns the level of a transaction that changes a record, and in which write runs unless that is nil.
+func (c *Core) levelOfWrites(ctx context.Context, write func(ctx context.Context) error) (sql.IsolationLevel, error) {
+	if write == nil {
+		return sql.LevelDefault, nil
+	}
+	err := c.learnLevel(ctx)
+	return c.level(), err
+}
+
 // followLevel gives the next run of a delivery the level for which its handler has asked by a statement, if err says so.
 func (c *Core) followLevel(ctx context.Context, d *delivery, err error) {
 	if asked, does := errors.AsType[*conflict.LevelError](err); does {

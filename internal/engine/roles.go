@@ -184,8 +184,12 @@ func (l *Leased) settleRecord(ctx context.Context, lease store.RecordLease, endi
 	if write == nil {
 		return l.store.SettleRecord(ctx, lease, ending, nil)
 	}
+	var err error
+	if ending.Isolation, err = l.levelOfWrites(ctx, write); err != nil {
+		return err
+	}
 	called := false
-	err := l.store.SettleRecord(ctx, lease, ending, func(ctx context.Context) error {
+	err = l.store.SettleRecord(ctx, lease, ending, func(ctx context.Context) error {
 		called = true
 		return write(ctx)
 	})

@@ -61,7 +61,7 @@
 // # Clock and isolation level
 //
 // Decisions use the database's clock, through the schema's clock() function. Transactions are READ COMMITTED, whatever the
-// session's default is, unless a claim asks for a stricter level. That costs a message one more round trip, and a request two.
+// session's default is, unless a claim or a settlement asks for a stricter level. That costs a message one more round trip, and a request two.
 //
 // # Batches
 //

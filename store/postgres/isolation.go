@@ -87,9 +87,9 @@ func sqlLevel(asked sql.IsolationLevel) sql.IsolationLevel {
 	return cmp.Or(asked, sql.LevelReadCommitted)
 }
 
-// levelFault is given the error of a handler or of COMMIT. Only a unit with a claim can have another level.
+// levelFault is given the error of a handler or of COMMIT. Only a unit with a claim can change its level.
 func (u *unit) levelFault(err error) error {
-	if err == nil || u.use == nil {
+	if err == nil || u.use == nil && (!u.settles || !db.IsStrict(u.level)) {
 		return nil
 	}
 	u.shared.mu.Lock()
@@ -98,7 +98,7 @@ func (u *unit) levelFault(err error) error {
 }
 
 func (u *sqlUnit) levelFault(err error) error {
-	if err == nil || u.use == nil {
+	if err == nil || u.use == nil && (!u.settles || !db.IsStrict(u.level)) {
 		return nil
 	}
 	return levelFault(u.level, err)

@@ -100,6 +100,9 @@ func (l *ledger) changeIn(ctx context.Context, doing string, first db.Call, mess
 		if own == nil && errors.Is(err, driver.ErrBadConn) { // as when rows are open
 			own = l.setbacks.lost(messages)
 		}
+		if errors.Is(own, store.ErrConflict) {
+			return own
+		}
 		if errors.Is(own, db.ErrOwnFault) || errors.Is(own, db.ErrMadeReadOnly) || errors.Is(own, errEnded) || errors.Is(own, errRoleUnchecked) {
 			return ownFault(own, err)
 		}
@@ -113,7 +116,7 @@ func (s *Store) SettleRecord(ctx context.Context, lease store.RecordLease, endin
 	if write != nil {
 		defer s.leaveRoom(ctx)()
 	}
-	return s.settle(ctx, lease, ending, write, s.openChange)
+	return conflictAt(ending.Isolation, s.settle(ctx, lease, ending, write, s.openerAt(ending.Isolation)))
 }
 
 // roomPatience bounds the wait in leaveRoom, so that slow writes, or those that wait for each other, get the whole pool.
@@ -133,17 +136,19 @@ func (s *Store) leaveRoom(ctx context.Context) (done func()) {
 	return func() {}
 }
 
-// openChange sends BEGIN and the statement in one round trip.
-func (s *Store) openChange(ctx context.Context, first db.Call, messages dedup.ClaimID) (changed, error) {
-	owned := false
-	u, err := s.openUnit(ctx, messages, sql.LevelDefault, func(batch *pgx.Batch) {
-		db.Call{SQL: first.SQL, Args: first.Args, Each: noteOwned(first, &owned), Searches: true}.Queue(batch)
-	})
-	if u == nil {
-		return changed{}, err
+// openerAt returns an opener that sends BEGIN and the statement in one round trip.
+func (s *Store) openerAt(level sql.IsolationLevel) opener {
+	return func(ctx context.Context, first db.Call, messages dedup.ClaimID) (changed, error) {
+		owned := false
+		u, err := s.openUnit(ctx, messages, level, func(batch *pgx.Batch) {
+			db.Call{SQL: first.SQL, Args: first.Args, Each: noteOwned(first, &owned), Searches: true}.Queue(batch)
+		})
+		if u == nil {
+			return changed{}, err
+		}
+		u.settles = true
+		return changed{u, db.PgxSession{On: u.inner}, owned}, err
 	}
-	u.settles = true
-	return changed{u, db.PgxSession{On: u.inner}, owned}, err
 }
 
 // openUnit sends BEGIN and what first queues in one round trip. The unit is nil when there is no
@@ -177,29 +182,43 @@ func (u *unit) open(ctx context.Context, first func(batch *pgx.Batch)) error {
 
 // SettleRecord makes a record terminal, and runs write in the same transaction; see [store.Records].
 func (s *SQLStore) SettleRecord(ctx context.Context, lease store.RecordLease, ending store.Ending, write func(ctx context.Context) error) error {
-	return s.settle(ctx, lease, ending, write, s.openChange)
+	return conflictAt(ending.Isolation, s.settle(ctx, lease, ending, write, s.openerAt(ending.Isolation)))
 }
 
-func (s *SQLStore) openChange(ctx context.Context, first db.Call, messages dedup.ClaimID) (changed, error) {
+func (s *SQLStore) openerAt(level sql.IsolationLevel) opener {
+	return func(ctx context.Context, first db.Call, messages dedup.ClaimID) (changed, error) {
+		u, err := s.beginSettlement(ctx, messages, level)
+		if err != nil {
+			return changed{}, err
+		}
+		on, owned := db.SQLSession{On: u.tx.Tx}, false
+		err = on.Run(ctx, s.db.InOneTrip(db.Call{SQL: first.SQL, Args: first.Args, Each: noteOwned(first, &owned), Searches: true}))
+		u.met(err)
+		u.use, u.settles = nil, true
+		return changed{u, on, owned}, err
+	}
+}
+
+// beginSettlement takes a connection of its own only for a strict level, whose conflicts the program's code may hide.
+func (s *SQLStore) beginSettlement(ctx context.Context, messages dedup.ClaimID, level sql.IsolationLevel) (*sqlUnit, error) {
+	if db.IsStrict(level) {
+		return s.beginUnit(ctx, messages, new(db.Registered), level)
+	}
 	tx, err := s.beginTx(ctx)
 	if err != nil {
-		return changed{}, err
+		return nil, err
 	}
-	u, on, owned := s.newUnit(tx, messages), db.SQLSession{On: tx}, false
-	err = on.Run(ctx, s.db.InOneTrip(db.Call{SQL: first.SQL, Args: first.Args, Each: noteOwned(first, &owned), Searches: true}))
-	u.met(err)
-	u.settles = true
-	return changed{u, on, owned}, err
+	return s.newUnit(tx, messages), nil
 }
 
 // Resolve changes a record whose outcome was unknown; see [store.Resolver].
 func (s *Store) Resolve(ctx context.Context, r store.Resolution, write func(ctx context.Context) error) error {
-	return s.resolve(ctx, r, write, s.openChange)
+	return conflictAt(r.Isolation, s.resolve(ctx, r, write, s.openerAt(r.Isolation)))
 }
 
 // Resolve changes a record whose outcome was unknown; see [store.Resolver].
 func (s *SQLStore) Resolve(ctx context.Context, r store.Resolution, write func(ctx context.Context) error) error {
-	return s.resolve(ctx, r, write, s.openChange)
+	return conflictAt(r.Isolation, s.resolve(ctx, r, write, s.openerAt(r.Isolation)))
 }
 
 func (l *ledger) resolve(ctx context.Context, r store.Resolution, write func(ctx context.Context) error, open opener) error {

@@ -3,21 +3,26 @@ package service_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/broker/sqlqueue"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/httpguard"
+	subscriber "github.com/oncebox/oncebox/consumer/sqlqueue"
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
@@ -110,6 +115,16 @@ func TestHandlers_GetTheIsolationLevelOfTheirDatabase(t *testing.T) {
 		oncebox.Handle(s.Service, name, "orders", func(ctx context.Context, tx pgx.Tx, _ OrderPlaced) error { return noteLevel(ctx, tx, name) })
 		s.Configure(func(c *oncebox.Settings) { c.Isolation = level }, name)
 	}
+	guard := s.Guard(httpguard.Config{Name: "guard", Scope: httpguard.Everyone, Recovery: consumer.Manual()}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if consumer.Settle(r.Context(), func(ctx context.Context) error {
+			tx, _ := postgres.TxFrom(ctx)
+			return noteLevel(ctx, tx, "guard")
+		}) != nil {
+			w.WriteHeader(http.StatusInternalServerError)
+			return
+		}
+		w.WriteHeader(http.StatusOK)
+	}))
 	door := s.Endpoint(httpguard.Config{Name: "door", Scope: httpguard.Everyone}, func(w http.ResponseWriter, r *http.Request, tx pgx.Tx) {
 		if noteLevel(r.Context(), tx, "door") != nil {
 			w.WriteHeader(http.StatusInternalServerError)
@@ -118,36 +133,79 @@ func TestHandlers_GetTheIsolationLevelOfTheirDatabase(t *testing.T) {
 		w.WriteHeader(http.StatusOK)
 	})
 	s.start()
-	request := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil)
-	request.Header.Set("Idempotency-Key", uuid.NewString())
-	answer := httptest.NewRecorder()
-	door.ServeHTTP(answer, request)
-	require.Equal(t, http.StatusOK, answer.Code, "%s %s", answer.Body, b.log.String())
+	for _, endpoint := range []http.Handler{door, guard} {
+		request := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil)
+		request.Header.Set("Idempotency-Key", uuid.NewString())
+		answer := httptest.NewRecorder()
+		endpoint.ServeHTTP(answer, request)
+		require.Equal(t, http.StatusOK, answer.Code, "%s %s", answer.Body, b.log.String())
+	}
 	send(s, "orders", OrderPlaced{"o1", 1})
 	s.await("silent claimed", 1)
 	s.await("content claimed", 1)
-	require.ElementsMatch(t, []string{"door serializable", "silent serializable", "content read committed"}, b.book())
+	require.ElementsMatch(t, []string{"door serializable", "guard serializable", "silent serializable", "content read committed"}, b.book())
 }
 
-func TestRun_RefusesABookOnAStricterDatabaseUntilItAgrees(t *testing.T) {
-	b := setup(t)
-	strict := b.db.PoolFor("strict", func(c *pgxpool.Config) {
-		c.ConnConfig.RuntimeParams["default_transaction_isolation"] = "repeatable read"
-	})
-	refusalAt := func(level sql.IsolationLevel) error {
-		s := open(b, oncebox.Pool(strict, postgres.Config{Schema: b.db.Schema}), b.config(tables()))
-		oncebox.HandleLeased(s.Service, "paying", "orders", consumer.Manual(), func(context.Context, OrderPlaced) (string, error) { return "", nil },
-			func(context.Context, pgx.Tx, OrderPlaced, string) error { return nil })
-		s.Configure(func(c *oncebox.Settings) { c.Isolation = level })
-		return s.try()
+// addsToTheTotal has two leased consumers read a total at the same time, and write it back in their books.
+func addsToTheTotal[Tx any](t *testing.T, s *shop[Tx], scan func(ctx context.Context, tx Tx, query string, into *int) error) {
+	t.Helper()
+	s.exec(`CREATE TABLE public.total AS SELECT 0 AS n`)
+	var met sync.WaitGroup
+	var calls atomic.Int32
+	met.Add(2)
+	for _, name := range []string{"card", "voucher"} {
+		meet := sync.OnceFunc(func() { met.Done(); met.Wait() })
+		pay := func(context.Context, OrderPlaced) (int32, error) { return calls.Add(1), nil }
+		oncebox.HandleLeased(s.Service, name, "orders", consumer.Manual(), pay, func(ctx context.Context, tx Tx, _ OrderPlaced, _ int32) error {
+			var total int
+			err := scan(ctx, tx, `SELECT n FROM public.total`, &total)
+			if meet(); err == nil {
+				err = scan(ctx, tx, fmt.Sprintf(`UPDATE public.total SET n = %d RETURNING n`, total+100), &total)
+			}
+			if err != nil {
+				return errors.New("a repository hides the cause")
+			}
+			return nil
+		})
 	}
-	require.ErrorContains(t, refusalAt(sql.LevelDefault), `only READ COMMITTED is possible for the book of consumer "paying"`)
-	require.NoError(t, refusalAt(sql.LevelReadCommitted))
+	s.start()
+	s.insert(`{}`, `{"order_id": "o1", "cents": 100}`)
+	s.await("card claimed", 1)
+	s.await("voucher claimed", 1)
+	require.Equal(t, []string{"200"}, s.column(`SELECT n::text FROM public.total`))
+	require.EqualValues(t, 2, calls.Load(), "a conflict repeats no call")
+	require.Zero(t, s.count("card failed")+s.count("voucher failed"), "a conflict uses up no attempt:\n%s", &s.log)
 }
 
-func TestRun_RefusesIsolationForALeasedConsumer(t *testing.T) {
+func TestBook_LosesNoUpdateOnAStricterDatabase(t *testing.T) {
+	t.Parallel()
+	for _, level := range []string{"repeatable read", "serializable"} {
+		strictPool := func(b *bed) *pgxpool.Pool {
+			return b.db.PoolFor("strict", func(c *pgxpool.Config) { c.ConnConfig.RuntimeParams["default_transaction_isolation"] = level })
+		}
+		t.Run(level+" on pgx", func(t *testing.T) {
+			b := setup(t)
+			addsToTheTotal(t, open(b, oncebox.Pool(strictPool(b), postgres.Config{Schema: b.db.Schema}), b.config(tables())),
+				func(ctx context.Context, tx pgx.Tx, query string, into *int) error {
+					return tx.QueryRow(ctx, query).Scan(into)
+				})
+		})
+		t.Run(level+" on sql", func(t *testing.T) {
+			b := setup(t)
+			db := stdlib.OpenDB(*strictPool(b).Config().ConnConfig)
+			t.Cleanup(func() { _ = db.Close() })
+			on := sqlqueue.Broker{Pool: b.db.Pool, Create: true, Subscriber: subscriber.Config{Schema: "public"}}
+			addsToTheTotal(t, open(b, oncebox.SQL(db, postgres.Config{Schema: b.db.Schema}), b.config(on)),
+				func(ctx context.Context, tx *sql.Tx, query string, into *int) error {
+					return tx.QueryRowContext(ctx, query).Scan(into)
+				})
+		})
+	}
+}
+
+func TestRun_RefusesIsolationForAPerformer(t *testing.T) {
 	s := setup(t).shop()
-	oncebox.HandleLeased(s.Service, "paying", "orders", consumer.Manual(), func(context.Context, OrderPlaced) (int, error) { return 0, nil }, nil)
 	s.Configure(func(c *oncebox.Settings) { c.Isolation = sql.LevelSerializable })
-	require.ErrorContains(t, s.try(), "Isolation: the writes after a leased call")
+	s.Performer("paying", consumer.Manual())
+	require.ErrorContains(t, s.try(), "Isolation: the steps of a saga")
 }

@@ -101,8 +101,8 @@ func TestEndpoint_MakesNoSerializableRequestsConflictThatShareNothing(t *testing
 func TestIsolation_IsRefusedWhereItWouldNotHold(t *testing.T) {
 	t.Parallel()
 	require.ErrorContains(t, only(httpguard.NewTransactional(memory.New(), configure(isolated(sql.LevelSnapshot)))), "Isolation: Snapshot")
-	leased := configure(isolated(sql.LevelSerializable), func(c *httpguard.Config) { c.Recovery = consumer.Manual() })
-	require.ErrorContains(t, only(httpguard.New(memory.New(), leased)), "Isolation")
+	leased := configure(isolated(sql.LevelSnapshot), func(c *httpguard.Config) { c.Recovery = consumer.Manual() })
+	require.ErrorContains(t, only(httpguard.New(memory.New(), leased)), "Isolation: Snapshot")
 }
 
 func TestEndpoint_RunsAgainAfterAConflictThatItsHandlerHasIgnored(t *testing.T) {

@@ -32,6 +32,7 @@ var flowOptions = []*option{
 		w.deferAfter, w.consumer.NackDelay = time.Millisecond, time.Millisecond // the second failure has twice that delay
 	}},
 	{part: part{name: "many-keys", excludes: meetsOthers}, percent: 50, wire: func(w *wiring) { w.manyKeys = true }},
+	{part: part{name: "unordered"}, percent: 15, wire: func(w *wiring) { w.unordered = true }},
 	// No message is stale, but each claim takes the way that would find out.
 	{part: part{name: "versions", has: needsLetters}, percent: 10, wire: func(w *wiring) {
 		w.consumer.Version = func(msg *message.Message) (string, int64, error) {

@@ -63,6 +63,7 @@ type wiring struct {
 type flowing struct {
 	lanes      int
 	manyKeys   bool // only the messages of one number keep their order
+	unordered  bool // the setting of a service
 	deferAfter time.Duration
 	// disordered is nil unless messages can be stale.
 	disordered func(msg *message.Message) (entity string, version int64, err error)

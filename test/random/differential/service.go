@@ -188,7 +188,7 @@ func (s *service) leased(name string) *consumer.Leased {
 		return s.leasing
 	}
 	config := s.config(name)
-	config.Wait, config.Isolation = 0, sql.LevelDefault
+	config.Wait = 0
 	made, err := consumer.NewLeased(s.store, consumer.LeasedConfig{Config: config, Recovery: consumer.SafeToRepeat(time.Hour), Lease: 5 * time.Second})
 	s.leasing, s.wrong = made, errors.Join(s.wrong, err)
 	return made
