@@ -89,7 +89,7 @@ func (w *wired) unmet(st *roles.Store) error {
 	case !asked || w.mayDefer:
 	case w.statesOrder && d.OnDead == consumer.HoldKey:
 		wrong = append(wrong, errors.New("Defer: it has an order, and neither a function nor a store without deferral can hold messages behind a dead letter, "+
-			`so a redrive would put an old state over a new one: tag a field once:"version", or accept that by setting Defer.OnDead to consumer.ContinueKey`))
+			adviceWithoutHold))
 	case st.Deferring != nil:
 		wrong = append(wrong, errors.New("Defer: a function leaves failed messages with the broker, since nothing runs between its calls"))
 	default:
@@ -133,3 +133,6 @@ func takeBack(ctx context.Context, from store.Appender, which outbox.Delayed) (i
 	}
 	return outbox.Cancel(ctx, from, which)
 }
+
+// adviceWithoutHold ends the refusal of a consumer that has an order, and can't hold its keys.
+const adviceWithoutHold = `so a redrive would put an old state over a new one: tag a field once:"version", or accept that by setting Defer.OnDead to consumer.ContinueKey`

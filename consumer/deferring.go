@@ -40,7 +40,7 @@ type DeferConfig struct {
 	// away is deferred. Defaults to 0: the first failure defers it.
 	After time.Duration
 	// OnDead says what a dead letter means for the later messages of its ordering key. Defaults to HoldKey if the program
-	// states an order, as by OrderingKey, and otherwise to ContinueKey.
+	// states an order, by OrderingKey here or in the subscriber, and otherwise to ContinueKey.
 	OnDead DeadPolicy
 	// OrderingKey returns the ordering key of a message, or "" for none, if its subscriber has no lanes. The rules of
 	// [Keyer] apply to it. Required unless the subscriber is one of oncebox's, and not wrapped. There it defaults to the
@@ -71,8 +71,8 @@ const (
 	HoldKey DeadPolicy = "hold"
 )
 
-func (c DeferConfig) withDefaults() DeferConfig {
-	if c.OrderingKey != nil && c.OnDead == "" {
+func (c DeferConfig) withDefaults(sub message.Subscriber) DeferConfig {
+	if c.OnDead == "" && (c.OrderingKey != nil || feedback.StatesOrder(sub)) {
 		c.OnDead = HoldKey
 	}
 	c.OnDead, c.Limit = cmp.Or(c.OnDead, ContinueKey), cmp.Or(c.Limit, defaultDeferLimit)
@@ -111,7 +111,7 @@ func (c DeferConfig) validate() error {
 // The store must have the role [store.Deferring]; on Postgres, that needs migration 10. The error lists every invalid
 // field of config. Closing the result closes sub.
 func (c *core) Defer(sub message.Subscriber, config DeferConfig) (message.Subscriber, error) {
-	config = config.withDefaults()
+	config = config.withDefaults(sub)
 	wrong := []error{config.validate()}
 	if sub == nil {
 		wrong = append(wrong, errors.New("subscriber: missing"))

@@ -154,7 +154,7 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 	config := c.config.Subscriber
 	config.Queue, config.HandlerTimeout, config.MaxAttempts = to.Group, to.HandlerTimeout, to.MaxAttempts
 	config.Batch, config.Concurrency = cmp.Or(to.Batch, config.Batch), cmp.Or(to.Concurrency, config.Concurrency)
-	sub, err := c.newSubscriber(ctx, config, to)
+	sub, err := c.newSubscriber(config, to)
 	if err == nil && c.config.Create {
 		err = c.bind(ctx, to)
 	}

@@ -161,8 +161,9 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 	config.RebalanceTimeout = cmp.Or(config.RebalanceTimeout, max(defaults.KafkaRebalanceTimeout, 4*to.HandlerTimeout))
 	config.Concurrency = cmp.Or(to.Concurrency, config.Concurrency)
 	if config.OrderingKey != nil {
-		topics.LogOwnKey(ctx, c.logger, to)
-	} else if config.Concurrency > 0 { // without lanes, a partition keeps its whole order
+		return nil, topics.ErrOwnKey
+	}
+	if config.Concurrency > 0 { // without lanes, a partition keeps its whole order
 		config.OrderingKey = to.OrderingKey
 	}
 	if config.SessionTimeout == 0 {

@@ -140,7 +140,7 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 			config.FilterSubject = ""
 		}
 	}
-	sub, err := c.newSubscriber(ctx, config, to, pinned)
+	sub, err := c.newSubscriber(config, to, pinned)
 	if errors.Is(err, errNoLeader) {
 		return nil, reach.Down(err)
 	} else if err != nil {

@@ -205,8 +205,9 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 	config.Group, config.Batch = to.Group, cmp.Or(to.Batch, config.Batch)
 	config.Concurrency = cmp.Or(to.Concurrency, config.Concurrency)
 	if config.OrderingKey != nil {
-		topics.LogOwnKey(ctx, c.logger, to)
-	} else if to.Concurrency > 0 || config.Buffer > 0 { // without lanes, a stream keeps its whole order
+		return nil, topics.ErrOwnKey
+	}
+	if to.Concurrency > 0 || config.Buffer > 0 { // without lanes, a stream keeps its whole order
 		config.OrderingKey = to.OrderingKey
 	}
 	sub, err := sqlqueue.NewSubscriber(config)

@@ -18,10 +18,14 @@ import (
 
 // Subscriber reads one queue. It is a Watermill Subscriber, safe for concurrent use.
 type Subscriber struct {
+	ordering
 	config        Config
 	vetted        bool // false when the queue was missing
 	subscriptions *subscription.Set
 }
+
+// ordering is an alias, so that embedding it adds no exported field.
+type ordering = feedback.Ordering
 
 var _ message.Subscriber = (*Subscriber)(nil)
 
@@ -37,7 +41,7 @@ func NewSubscriber(config Config) (*Subscriber, error) {
 	if err != nil && !isMissing(err) {
 		return nil, err
 	}
-	return &Subscriber{config: vetted, vetted: err == nil, subscriptions: subscription.NewSet(config.CloseTimeout)}, nil
+	return &Subscriber{ordering: feedback.OrderingOf(config.OrderingKey != nil), config: vetted, vetted: err == nil, subscriptions: subscription.NewSet(config.CloseTimeout)}, nil
 }
 
 // vet rejects a queue that would lose messages. It returns config adjusted to the queue's settings.

@@ -30,9 +30,13 @@ const (
 // Subscriber is a member of a consumer group. It is a Watermill Subscriber, safe for concurrent
 // use.
 type Subscriber struct {
+	ordering
 	config        Config
 	subscriptions *subscription.Set
 }
+
+// ordering is an alias, so that embedding it adds no exported field.
+type ordering = feedback.Ordering
 
 var _ message.Subscriber = (*Subscriber)(nil)
 
@@ -42,7 +46,7 @@ func NewSubscriber(config Config) (*Subscriber, error) {
 	if err := config.validate(); err != nil {
 		return nil, fmt.Errorf("configure subscriber: %w", err)
 	}
-	return &Subscriber{config, subscription.NewSet(config.CloseTimeout)}, nil
+	return &Subscriber{feedback.OrderingOf(config.OrderingKey != nil), config, subscription.NewSet(config.CloseTimeout)}, nil
 }
 
 // Subscribe joins the group and starts delivering the records of topic. Each subscription is a separate member. If

@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/horizon"
 )
 
@@ -31,6 +32,7 @@ const (
 // Subscriber reads one durable of one stream. It is a Watermill Subscriber, safe for
 // concurrent use.
 type Subscriber struct {
+	ordering
 	config        Config
 	log           *subscription.Log // shared by all subscriptions, like the connection
 	conn          *nats.Conn
@@ -39,6 +41,9 @@ type Subscriber struct {
 	subscriptions *subscription.Set
 	released      sync.Once // a router with several handlers closes it several times at once
 }
+
+// ordering is an alias, so that embedding it adds no exported field.
+type ordering = feedback.Ordering
 
 var _ message.Subscriber = (*Subscriber)(nil)
 
@@ -62,7 +67,7 @@ func NewSubscriber(config Config) (*Subscriber, error) {
 			return nil, fmt.Errorf("connect: %w", err)
 		}
 	}
-	subscriber := &Subscriber{config: config, log: log, conn: conn, subscriptions: subscription.NewSet(config.CloseTimeout)}
+	subscriber := &Subscriber{ordering: feedback.OrderingOf(config.OrderingKey != nil), config: config, log: log, conn: conn, subscriptions: subscription.NewSet(config.CloseTimeout)}
 	if err := subscriber.open(); err != nil {
 		subscriber.release()
 		return nil, err

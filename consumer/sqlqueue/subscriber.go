@@ -9,14 +9,19 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/oncebox/oncebox/consumer/internal/subscription"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/pgshared/streams"
 )
 
 // Subscriber reads topics from Postgres tables. It is a Watermill Subscriber, safe for concurrent use.
 type Subscriber struct {
+	ordering
 	config        Config
 	subscriptions *subscription.Set
 }
+
+// ordering is an alias, so that embedding it adds no exported field.
+type ordering = feedback.Ordering
 
 var _ message.Subscriber = (*Subscriber)(nil)
 
@@ -26,7 +31,7 @@ func NewSubscriber(config Config) (*Subscriber, error) {
 	if err := config.validate(); err != nil {
 		return nil, fmt.Errorf("configure subscriber: %w", err)
 	}
-	return &Subscriber{config, subscription.NewSet(config.CloseTimeout)}, nil
+	return &Subscriber{feedback.OrderingOf(config.OrderingKey != nil), config, subscription.NewSet(config.CloseTimeout)}, nil
 }
 
 // Subscribe starts delivering the messages of topic, as a stream or a queue depending on its table. If the table

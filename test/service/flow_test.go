@@ -154,6 +154,20 @@ func TestService_KeepsTenantsApartInEachProcessorOfCQRS(t *testing.T) {
 	require.ElementsMatch(t, []string{"e a 1", "e z 1", "g a 1", "g z 1", "c a 1", "c z 1"}, b.book())
 }
 
+func TestEvents_RefuseAnOrderThatTheyCannotHold(t *testing.T) {
+	s := setup(t).shop()
+	s.Configure(func(c *oncebox.Settings) { c.Defer.OnDead = consumer.ContinueKey }, "agreed")
+	events := s.Events()
+	s.start()
+	deliverTo := func(name string) error {
+		handler := cqrs.NewEventHandler(name, func(ctx context.Context, _ *Booked) error { return noteIn(ctx, name) })
+		return events(cqrs.EventProcessorOnHandleParams{Handler: handler, Event: &Booked{"a1", "a"}, Message: message.NewMessage(watermill.NewUUID(), nil)})
+	}
+	require.ErrorContains(t, deliverTo("silent"), "setting Defer.OnDead to consumer.ContinueKey")
+	require.NoError(t, deliverTo("agreed"))
+	require.Equal(t, []string{"agreed"}, s.book())
+}
+
 func TestService_SkipsWhatIsOlderThanTheVersionApplied(t *testing.T) {
 	b := setup(t)
 	s := b.shop()

@@ -107,7 +107,7 @@ var entrances = []*entrance{
 	{name: "cqrs", covers: "Events EventGroups Commands", broker: channels, add: processing, send: publishing, except: map[guard]string{
 		brake:    "its subscriber is the program's own, which repeats one message until it is settled",
 		contract: "TestEvents_RefuseADeploymentThatWouldForgetItsClaims",
-		order:    "it has no deferral, so it can't hold a key", types: "its processor chooses the handler, by the exact name",
+		order:    "TestEvents_RefuseAnOrderThatTheyCannotHold", types: "its processor chooses the handler, by the exact name",
 	}},
 	{name: "a loop in front", covers: "consumer/loop", broker: ownLoop, add: feeding, send: publishing},
 	{name: "a loop in front, without deferral", broker: ownLoop, add: feeding, send: publishing, noDefer: true},

@@ -79,7 +79,7 @@ func (p *play) wire(st *mongodb.Store, broker brokers.Broker) (*message.Router, 
 	}
 	sub, err := broker.Subscriber(p.name, reading)
 	if err == nil && p.has("defer") {
-		sub, err = protector.Defer(sub, consumer.DeferConfig{PollEvery: 200 * time.Millisecond})
+		sub, err = protector.Defer(sub, consumer.DeferConfig{OnDead: consumer.ContinueKey, PollEvery: 200 * time.Millisecond}) // as the plain driver does
 	}
 	if err != nil {
 		return nil, err
