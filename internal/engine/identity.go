@@ -55,7 +55,7 @@ func (id *Identity) keyHasType() bool { return id.Typed != nil && id.Typed.KeyHa
 // Typed is what a service knows about a message beyond its identity, from the other deployments of its consumer. The engine
 // asks only in rare cases.
 type Typed interface {
-	// KeyHasType reports whether the key comes from the message's type, and not from a function of the program.
+	// KeyHasType reports whether the key comes from the message's type, so that no other type can have it.
 	KeyHasType() bool
 	// TypeNames returns all names of the message's type, its own first; nil if it has no handler.
 	TypeNames() []string
