@@ -52,7 +52,7 @@ func TestDesign_PrintsNoDefaultAsAFact(t *testing.T) {
 	require.NoError(t, err, out+errOut)
 	for _, want := range []string{
 		"for 23 hours or 4 attempts, whichever ends first", "for at most 3 attempts",
-		"The SQL queue keeps messages without a limit",
+		"for ever if no limit is known",
 		"| the sender | each message type |", "| the message’s producer | each tenant and message type |", "The producers for `paying` make",
 		"another process with the same schedule", "runs again only in `api`", "`api` has `PredictableKeys`",
 	} {

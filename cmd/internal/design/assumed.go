@@ -47,7 +47,7 @@ func (f Facts) assumed() (all []document.Paragraph) {
 		assume("A retention of %s is enough. A later duplicate takes effect again in %s.", Lasting(UsualRetention), these(called(some)...))
 	}
 	if some := f.which(func(one Action) bool {
-		return one.Kind == Message && one.enforced() && one.Retention.Is > 0 && one.Horizon.Is == 0 && !one.Served
+		return one.Kind == Message && one.enforced() && one.Retention.Is > 0 && one.Horizon.Is == 0 && !one.Served && !isDefault(one.Retention.From)
 	}); len(some) > 0 {
 		assume("Messages are not redelivered after the retention. If the broker keeps them longer, old messages can take effect again in %s.", these(called(some)...))
 	}

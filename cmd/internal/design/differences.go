@@ -29,6 +29,11 @@ func weight(from []document.Source) int {
 	return least
 }
 
+// isDefault reports whether a setting has the library's value.
+func isDefault(from []document.Source) bool {
+	return weight(from) == slices.Index(origins, document.Known)
+}
+
 // saying is the wording of one setting in a contradiction: "`billing` keeps claims for 7 days".
 type saying[T comparable] struct {
 	rule string

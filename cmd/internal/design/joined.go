@@ -87,9 +87,9 @@ func joined(entries []Action, d *differences) Action {
 	return one
 }
 
-// raised reports whether a service may have raised the action's retention to one that it reports.
+// raised reports whether the action's consumer may have raised its retention to the one that it reports.
 func (a Action) raised(to Fact[time.Duration]) bool {
-	return a.Served && !a.Horizon.Known() && weight(to.From) == 2 && to.Is > a.Retention.Is
+	return (a.Served || a.Kind == Message) && !a.Horizon.Known() && weight(to.From) == 2 && to.Is > a.Retention.Is
 }
 
 // calls merges the providers of all sources. "stripe" in the answers means the Stripe API that the program calls.

@@ -103,7 +103,7 @@ func TestNew_WhatNobodyHasSaidIsAssumed(t *testing.T) {
 		"The system runs in one region. In several, Adyen would not recognise a call that comes from another one.":               func(f *design.Facts) { f.Runs = design.Fact[design.Runs]{} },
 		"A retention of 7 days is enough. A later duplicate takes effect again in POST /gifts.":                                  func(*design.Facts) {},
 		"Messages are not redelivered after the retention. If the broker keeps them longer, old messages can take effect again in transfers.": func(f *design.Facts) {
-			the(*f, "transfers").Horizon = design.Fact[time.Duration]{}
+			the(*f, "transfers").Horizon, the(*f, "transfers").Retention.From = design.Fact[time.Duration]{}, []document.Source{{By: document.Program}}
 		},
 		"The stack is not specified, so the tables are for PostgreSQL, and the code must be adapted.": func(f *design.Facts) { f.Language = design.Fact[string]{} },
 		"The system’s data is in PostgreSQL. For another database the tables must be adapted.":        func(f *design.Facts) { f.Database = design.Fact[string]{} },

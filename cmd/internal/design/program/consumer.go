@@ -13,6 +13,7 @@ import (
 // Why the defaults are what they are, as package consumer has it.
 const (
 	whyRetention = "a bug shipped on Friday can be fixed, and its messages redriven, the week after"
+	whyAtLeast   = "that is the least: claims stay as long as the broker keeps their messages, and for ever if no limit is known"
 	whyTimeout   = "it is shorter than most brokers wait for an acknowledgement"
 )
 
@@ -30,6 +31,9 @@ func (r *reader) common(g *guard, config syntax.Value) {
 	r.observes(g, config)
 	if key, set := r.set(config, "Key"); set {
 		r.key(g, key)
+	}
+	if g.Kind == design.Message && syntax.Method(g.made) != "Performer" && r.unset(config, "Retention") && r.unset(config, "Horizon") {
+		g.Retention.Why = whyAtLeast
 	}
 	r.fingerprint(g, config)
 	if sending, set := r.set(config, "Outbox"); set {

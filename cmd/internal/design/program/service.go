@@ -203,8 +203,11 @@ func (r *reader) outlast(g *guard, service syntax.Value) {
 			g.Horizon = r.length(broker, "Horizon", g.Horizon)
 		}
 	}
+	if g.Horizon.Known() && g.Retention.Why == whyAtLeast {
+		g.Retention.Why = r.facts.Worded(whyRetention)
+	}
 	switch {
-	case !g.Retention.Known():
+	case !g.Retention.Known(), !g.Horizon.Known() && g.Retention.Why == whyAtLeast:
 	case !g.Horizon.Known() && r.brokerOf(service).Is == "sql":
 		g.Retention.Why = "the SQL queue keeps messages without a limit; one that is replayed after its claim was removed becomes a dead letter"
 	case !g.Horizon.Known():
