@@ -1,8 +1,8 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -61,7 +61,7 @@ func (c *core) meet(ctx context.Context, topic string, compare func(context.Cont
 // refuseChanges nacks a router's message, without counting an attempt, while the claims of the topic's earlier messages may not be found.
 // outcome is then the handler's result. A consumer inside another is not compared, since the outer one may hold the only connection.
 func (c *core) refuseChanges(msg *message.Message, from *arrival, told dispatch) (refused bool, outcome error) {
-	if c.shared.InService() || from != nil && from.Doubt == &c.loops.doubt {
+	if c.shared.InService() && !c.observes() || from != nil && from.Doubt == &c.loops.doubt {
 		return false, nil
 	}
 	ctx := despiteEarlyAck(msg)
@@ -69,20 +69,26 @@ func (c *core) refuseChanges(msg *message.Message, from *arrival, told dispatch)
 	if topic == "" || ctx.Value(witnessKey{}) != nil {
 		return false, nil
 	}
+	if c.observes() { // its reports name the topic, so that its successor is compared
+		c.loops.list(topic)
+		return false, nil
+	}
+	isRefused := false
 	err := c.meet(ctx, topic, func(ctx context.Context) error {
-		return c.compare(ctx, topic, func(past contract.Past, now contract.Way) error {
+		return c.compare(ctx, topic, false, func(past contract.Past, now contract.Way) error {
 			err := past.Refusal(contract.Wired{
 				Way: now, Type: told.name, Signs: c.shared.IsHooked(), Consent: contract.Consent{Consumer: c.config.Name, Names: c.config.Accept},
 				IsBeside: func(other string) bool { return slices.Contains(c.config.Beside, other) || c.shared.HasMade(other) },
 			})
-			if err != nil { // the router may have no logger
-				c.shared.LogFault(ctx, slog.LevelError, "consumer is refused, and its messages wait", "topic", topic, "error", err)
-			}
+			isRefused = err != nil
 			return err
 		})
 	})
 	if err == nil {
 		return false, nil
+	}
+	if isRefused || servicestate.IsUnprepared(err) { // the router may have no logger
+		c.shared.LogFault(ctx, slog.LevelError, "consumer is refused, and its messages wait", "topic", topic, "error", err)
 	}
 	class := dedup.ClassInfrastructure
 	if ctx.Err() != nil {
@@ -94,7 +100,7 @@ func (c *core) refuseChanges(msg *message.Message, from *arrival, told dispatch)
 // warnOfChanges is refuseChanges for Deliver, which only logs. A comparison that fails is repeated only while no message gets through either.
 func (c *core) warnOfChanges(ctx context.Context, topic string) {
 	_ = c.meet(ctx, c.loops.list(topic), func(ctx context.Context) error {
-		err := c.compare(ctx, topic, func(past contract.Past, now contract.Way) error {
+		err := c.compare(ctx, topic, true, func(past contract.Past, now contract.Way) error {
 			for change, next := range past.Doubts(now) {
 				if _, again := c.loops.warned.LoadOrStore(change, true); !again {
 					c.config.Logger.WarnContext(ctx, "consumer differs from an earlier deployment", "consumer", c.config.Name, "topic", topic, "change", change,
@@ -110,11 +116,12 @@ func (c *core) warnOfChanges(ctx context.Context, topic string) {
 	})
 }
 
-// compare gives judge what the store knows of a topic. Unless that fails, it records how the topic is read now.
-func (c *core) compare(ctx context.Context, topic string, judge func(past contract.Past, now contract.Way) error) error {
+// compare gives judge what the store knows of a topic. Unless that fails, it records how the topic is read now. With mayLackContracts,
+// the reports alone will do.
+func (c *core) compare(ctx context.Context, topic string, mayLackContracts bool, judge func(past contract.Past, now contract.Way) error) error {
 	rows, unkept := c.roles.Contracts.Contracts(ctx)
 	reports, unreported := c.roles.ReportFinder.FindReports(ctx, "", store.ReportsDistinct)
-	if err := errors.Join(servicestate.UnlessUnprepared(unkept), servicestate.UnlessUnprepared(unreported)); err != nil {
+	if err := cmp.Or(unreported, unkept); err != nil && (!mayLackContracts || !servicestate.IsUnprepared(err)) {
 		return fmt.Errorf("compare with earlier deployments: %w", err)
 	}
 	past := servicestate.PastOf(c.config.Name, topic, rows, slices.DeleteFunc(reports, c.shared.HasSent))
@@ -130,5 +137,5 @@ func (c *core) compare(ctx context.Context, topic string, judge func(past contra
 			return nil
 		})
 	}
-	return servicestate.UnlessUnprepared(err)
+	return err
 }

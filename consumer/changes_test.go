@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 )
 
@@ -25,7 +26,11 @@ type programStore struct{ *memory.Store }
 // program also makes the consumers of others.
 func deploy(t *testing.T, database *memory.Store, config consumer.Config, leased bool, others ...string) (runs int, refusal string) {
 	t.Helper()
-	st := &programStore{database}
+	return deployOn(t, &programStore{database}, config, leased, others...)
+}
+
+func deployOn(t *testing.T, st consumer.LeasedStore, config consumer.Config, leased bool, others ...string) (runs int, refusal string) {
+	t.Helper()
 	for _, name := range others {
 		_, err := consumer.New(st, consumer.Config{Name: name, Key: consumer.NoMessages()})
 		require.NoError(t, err)
@@ -70,6 +75,7 @@ func TestMiddleware_RefusesAChangeUntilItIsAccepted(t *testing.T) {
 		`which consumer "billing" has read`:   {to: consumer.Config{Name: "billing-2", Key: byOrder}},
 		`its key was JSONFields("order")`:     {to: consumer.Config{Name: "billing", Key: byBoth}},
 		`now is JSONFields("order", "cents")`: {from: dedup.Observe, to: consumer.Config{Name: "billing", Key: byBoth}},
+		`consumer "billing" has read, and`:    {from: dedup.Observe, to: consumer.Config{Name: "invoicing", Key: byOrder}},
 		"between New and NewLeased":           {to: consumer.Config{Name: "billing", Key: byOrder}, leased: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -102,6 +108,19 @@ func TestMiddleware_RunsBesideAConsumerThatItsProgramHasOrNames(t *testing.T) {
 		runs, refusal := deploy(t, database, consumer.Config{Name: "shipping", Key: key}, false, "billing")
 		require.Equal(t, 1, runs, refusal)
 		runs, refusal = deploy(t, database, consumer.Config{Name: "mailing", Key: key, Beside: []string{"billing", "shipping"}}, false)
+		require.Equal(t, 1, runs, refusal)
+	})
+}
+
+func TestMiddleware_WaitsWhileItMayNotReadEarlierDeployments(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		st, config := &loopStore{Store: memory.New(), refusal: store.ErrNoRights}, consumer.Config{Name: "billing", Key: consumer.JSONFields("order")}
+		runs, refusal := deployOn(t, st, config, false)
+		require.Zero(t, runs)
+		require.Contains(t, refusal, store.ErrNoRights.Error())
+		st.refusal = nil
+		runs, refusal = deployOn(t, st, config, false)
 		require.Equal(t, 1, runs, refusal)
 	})
 }

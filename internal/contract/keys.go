@@ -63,10 +63,11 @@ type miss struct {
 func (c *Contract) movedNames(now Terms) (all []miss) {
 	for _, alias := range slices.Sorted(maps.Keys(now.Handled())) {
 		then, is := c.latest(func(t Terms) bool { return len(t.typesCalled(alias)) > 0 }), now.typesCalled(alias)
-		if then == nil || len(is) != 1 {
-			continue
+		called := alias
+		if then == nil { // a handler of all types may have had it
+			then, called = c.Last(), anyType
 		}
-		if was := then.typesCalled(alias); !slices.Contains(was, is[0]) && !slices.Contains(now.Ignore, was[0]) {
+		if was := then.typesCalled(called); len(was) > 0 && len(is) == 1 && !slices.Contains(was, is[0]) && !slices.Contains(now.Ignore, was[0]) {
 			all = append(all, renaming(was[:1], is,
 				fmt.Sprintf("has handled %q as %q, and now handles it as %q. A type's name is part of its keys: Describe it with its former Name", alias, was[0], is[0])))
 		}
@@ -136,6 +137,16 @@ func (t Terms) FullNames() map[string][]string {
 		all[name] = byType[typ]
 	}
 	return all
+}
+
+// typeWithFullName returns the type for which that full name is stated, or "".
+func (t Terms) typeWithFullName(fullName string) string {
+	for name, stated := range t.FullNames() {
+		if slices.Contains(stated, fullName) {
+			return t.Handled()[name]
+		}
+	}
+	return ""
 }
 
 var quotedPath = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)

@@ -14,7 +14,7 @@ type Past struct {
 	// Loop is the consumer's own record, and Contracts are those of all consumers of services.
 	Loop      Loop
 	Contracts map[string]*Contract
-	// Read has the topics of all consumers that enforce.
+	// Read has the topics of all consumers, except those that this one has only observed.
 	Read map[string][]string
 	// HaveRun names those among them that have reported a message.
 	HaveRun []string

@@ -1,9 +1,11 @@
 package contract
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -20,6 +22,8 @@ type Neighbour struct {
 	Next *Terms
 	// Rebuilt names the consumers of which it is a rebuild.
 	Rebuilt []string
+	// Guessed has the full name that a guess has led to each of its types.
+	Guessed map[string]string
 
 	// replaced means that it has last run with a consumer of the service that starts.
 	replaced bool
@@ -29,6 +33,10 @@ type Neighbour struct {
 func (c *Contract) CompareTopic(v *Verdict, name string, now Start, all []Neighbour) {
 	returning := now.Returning || c.Find(now.Terms) >= 0
 	for _, other := range all {
+		now := now
+		if overlapping := other.latest(now.overlaps); overlapping != nil && len(c.Deployments) == 0 && other.latest(now.ReadsAs) == nil {
+			now.Topic = overlapping.Topic
+		}
 		if other.latest(now.ReadsAs) == nil {
 			continue
 		}
@@ -74,6 +82,23 @@ func (c *Contract) CompareTopic(v *Verdict, name string, now Start, all []Neighb
 	}
 }
 
+// overlaps reports whether two consumers of NATS have subjects that match the same message.
+func (t Terms) overlaps(other Terms) bool {
+	if t.Broker != "nats" || other.Broker != t.Broker {
+		return false
+	}
+	ours, theirs := strings.Split(t.Topic, "."), strings.Split(other.Topic, ".")
+	for i := range min(len(ours), len(theirs)) {
+		if ours[i] == ">" || theirs[i] == ">" {
+			return true
+		}
+		if ours[i] != theirs[i] && ours[i] != "*" && theirs[i] != "*" {
+			return false
+		}
+	}
+	return len(ours) == len(theirs)
+}
+
 // isBeside reports whether a start says that it runs beside a neighbour, and may be right. Two consumers of one group would each get only
 // some messages.
 func (n Neighbour) isBeside(now Start) bool {
@@ -113,11 +138,15 @@ func (n Neighbour) hasSuccessor(typ shared, now Start, all []Neighbour) bool {
 // Move names a type that has left a consumer.
 func Move(from, typ string) string { return from + "\t" + typ }
 
-// anyType stands for the types of a consumer that takes every message as it came.
+// anyType stands for the types of a consumer that takes every message as it came. As an alias, it stands for all that have no handler.
 const anyType = "*"
 
 // shared is a type of a neighbour, with the name that it has for a start.
-type shared struct{ theirs, as string }
+type shared struct {
+	theirs, as string
+	// isGivenUp means that the neighbour's next deployment lacks the name by which both know the type.
+	isGivenUp bool
+}
 
 func (s shared) String() string {
 	if s.theirs == anyType {
@@ -135,21 +164,24 @@ func (n Neighbour) shares(now Terms) (all []shared) {
 		case !d.ReadsAs(now):
 			continue
 		case len(d.Keys) == 0 && isLast && len(now.Keys) == 0:
-			all = append(all, shared{anyType, anyType})
-		case len(d.Keys) == 0 && isLast:
+			all = append(all, shared{theirs: anyType, as: anyType})
+		case isLast && (len(d.Keys) == 0 || theirs[anyType] != ""):
 			for _, typ := range slices.Sorted(maps.Keys(now.Types)) {
-				all = append(all, shared{anyType, typ})
+				all = append(all, shared{theirs: cmp.Or(theirs[anyType], anyType), as: typ})
 			}
 		}
 		for _, name := range slices.Sorted(maps.Keys(theirs)) {
 			switch sole := slices.Collect(maps.Keys(now.Types)); {
 			case ours[name] != "" && (d.Keys[name] != "" || now.Keys[name] != ""): // the names of Go types alone say little
-				all = append(all, shared{theirs[name], ours[name]})
+				isGivenUp := isLast && n.Next != nil && !n.Next.takes(name, now) && !n.Next.takes(anyType, now)
+				all = append(all, shared{theirs[name], ours[name], isGivenUp})
 			case !isLast:
-			case len(now.Keys) == 0:
-				all = append(all, shared{theirs[name], anyType})
+			case len(now.Keys) == 0 || ours[anyType] != "":
+				all = append(all, shared{theirs: theirs[name], as: cmp.Or(ours[anyType], anyType)})
+			case now.typeWithFullName(n.Guessed[name]) != "":
+				all = append(all, shared{theirs: name, as: now.typeWithFullName(n.Guessed[name])})
 			case len(sole) == 1 && len(d.Types) == 1 && slices.Contains(n.Had, Nameless):
-				all = append(all, shared{theirs[name], sole[0]})
+				all = append(all, shared{theirs: theirs[name], as: sole[0]})
 			}
 		}
 	}
@@ -173,6 +205,8 @@ func (c *Contract) keeps(typ string, on Terms, now time.Time) bool {
 // hasLeft reports whether a neighbour no longer handles a type once the service of a start runs.
 func (n Neighbour) hasLeft(typ shared, now Start) bool {
 	switch {
+	case typ.isGivenUp:
+		return true
 	case n.Next != nil && typ.theirs == anyType:
 		return !n.Next.takes(typ.as, now.Terms)
 	case n.Next != nil:

@@ -29,7 +29,7 @@ func PastOf(name, topic string, rows []store.Contract, reports []store.Reported)
 		switch {
 		case report.Consumer.Shadow && of == name:
 			past.Observed = way
-		case report.Consumer.Shadow, report.Settings.Topics == "":
+		case report.Settings.Topics == "":
 		default:
 			past.HaveRun = append(past.HaveRun, of)
 			if past.Read[of] = append(past.Read[of], strings.Split(report.Settings.Topics, "\n")...); of == name {

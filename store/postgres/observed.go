@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"encoding/hex"
 	"sync/atomic"
 
 	"github.com/oncebox/oncebox/internal/bell"
@@ -56,12 +57,13 @@ type driverUnit interface {
 	store.Tracking
 }
 
-// newObserved needs no I/O. So a consumer may be unknown, and with it its namespace: its events then get random IDs.
+// newObserved needs no I/O. So a consumer may be unknown, and with it its namespace: its events then get random IDs. Otherwise
+// those depend on the fingerprint too: a message that reuses a key runs here, and a broker would drop its events as duplicates.
 func (l *ledger) newObserved(run *observing.Run, claim store.Claim) (*observed, *db.TxUse, store.MessageIDs) {
 	run.Late = true
 	o := &observed{run: run, watch: joined.Watch{Level: claim.Isolation, Tell: run.Refused}}
 	if known := l.db.Known(claim.Consumer); known != nil {
-		return o, &known.Use, store.MessageIDs{Claim: claim.ID, Namespace: known.Use.Namespace}
+		return o, &known.Use, store.MessageIDs{Claim: claim.ID, Namespace: known.Use.Namespace + hex.EncodeToString(claim.Fingerprint.Bytes())}
 	}
 	unknown := &db.TxUse{Name: claim.Consumer.Name}
 	unknown.Told.Store(true) // or each run would warn

@@ -146,6 +146,16 @@ func TestContract_RefusesATypeThatLeavesAnObserver(t *testing.T) {
 	require.ErrorContains(t, b.refusalOf(billsOrders, observes, reads[OrderPaid]("thanking")), "takes over")
 }
 
+func TestContract_RefusesTheRenameOfAnObserver(t *testing.T) {
+	b := setup(t)
+	s := b.deploy(billsOrders, configured(func(c *oncebox.Settings) { c.Mode = dedup.Observe }))
+	send(s, "orders", OrderPlaced{"o1", 1})
+	hasRun(s)
+	require.ErrorContains(t, b.refusalOf(reads[OrderPlaced]("invoicing")), `has the topic and types of consumer "billing"`)
+	require.ErrorContains(t, b.refusalOf(billsOrders), "it has started", "under its own name")
+	require.Len(t, b.book(), 1)
+}
+
 func (b *bed) contractOf(consumer string) string {
 	return strings.Join(b.column(`SELECT convert_from(terms, 'UTF8') FROM `+b.db.Schema+`.consumer_contract WHERE name = '`+consumer+`'`), "")
 }
@@ -356,4 +366,73 @@ func TestContract_AServiceDoesNotStartWithoutItsTable(t *testing.T) {
 	b := setup(t)
 	b.exec(`DROP TABLE ` + b.db.Schema + `.consumer_contract`)
 	require.ErrorContains(t, b.refusalOf(billsOrders), "oncebox migrate up")
+}
+
+func TestObserve_GivesTheEventsOfAReusedKeyIDsOfTheirOwn(t *testing.T) {
+	b := setup(t)
+	s := b.deploy(configured(func(c *oncebox.Settings) { c.Mode = dedup.Observe }), func(s *oncebox.Service[pgx.Tx]) {
+		oncebox.Handle(s, "billing", "orders", func(ctx context.Context, _ pgx.Tx, o OrderPlaced) error {
+			return oncebox.Publish(ctx, "invoices", OrderPaid(o))
+		})
+	})
+	send(s, "orders", OrderPlaced{"first", 1}, OrderPlaced{"o1", 1}, OrderPlaced{"o1", 2}, OrderPlaced{"o1", 1})
+	var ids []string
+	b.until("all have published", func() bool {
+		ids = b.column(`SELECT message_id FROM ` + b.db.Schema + `.outbox WHERE topic = 'invoices' ORDER BY id`)
+		return len(ids) == 4
+	})
+	require.NotEqual(t, ids[1], ids[2], "another message")
+	require.Equal(t, ids[1], ids[3], "a duplicate")
+}
+
+func TestContract_RefusesOtherKeysThanItsObserverHad(t *testing.T) {
+	type byCents struct {
+		Cents int64 `json:"cents" once:"key"`
+	}
+	b := setup(t)
+	s := b.deploy(billsOrders, configured(func(c *oncebox.Settings) { c.Mode = dedup.Observe }))
+	send(s, "orders", OrderPlaced{"o1", 1})
+	hasRun(s)
+	for says, next := range map[string][]wiring{
+		`the key of "OrderPlaced" was "order_id"`: {bills[byCents]("OrderPlaced")},
+		`now handles ["Sold"] instead`:            {bills[OrderPaid]("Sold")},
+		"now takes them from a Key of its own":    {billsOrders, keyed(consumer.JSONFields("order_id"))},
+	} {
+		require.ErrorContains(t, b.refusalOf(next...), says)
+	}
+	require.NoError(t, b.deploy(b.accepted(bills[byCents]("OrderPlaced"))).stop())
+	b.deploy(bills[byCents]("OrderPlaced"))
+}
+
+// aliased adds a consumer of "orders" for a T with these aliases.
+func aliased[T any](consumer string, aliases ...string) wiring {
+	return func(s *oncebox.Service[pgx.Tx]) {
+		oncebox.Describe(s, oncebox.Type[T]{Aliases: aliases})
+		reads[T](consumer)(s)
+	}
+}
+
+func TestContract_RefusesMessagesThatComeToOtherClaimsByAnotherName(t *testing.T) {
+	for name, change := range map[string]struct {
+		metadata string
+		from     wiring
+		to       []wiring
+		says     string
+	}{
+		"a guess":           {`{"__TypeId__": "com.shop.OrderPlaced"}`, reads[OrderPlaced]("billing"), []wiring{aliased[OrderPaid]("invoicing", "com.shop.OrderPlaced")}, `consumer "billing"`},
+		"to all types":      {`{"name": "OrderPlaced"}`, reads[OrderPlaced]("billing"), []wiring{aliased[OrderPaid]("invoicing", "*")}, `consumer "billing"`},
+		"from all types":    {`{"name": "OrderPaid"}`, aliased[OrderPlaced]("billing", "*"), []wiring{reads[OrderPaid]("invoicing")}, `consumer "billing"`},
+		"a handler instead": {`{"name": "OrderPaid"}`, aliased[OrderPlaced]("billing", "*"), []wiring{aliased[OrderPlaced]("billing", "*"), reads[OrderPaid]("billing")}, `as "OrderPlaced"`},
+		"an alias":          {`{"name": "sold"}`, aliased[OrderPlaced]("billing", "sold"), []wiring{reads[OrderPlaced]("billing"), aliased[OrderPaid]("invoicing", "sold")}, "takes over"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := setup(t)
+			s := b.deploy(change.from)
+			require.Equal(t, "claimed", s.outcomeOf(change.metadata, sale))
+			b.until("the contract knows of the message", func() bool { return strings.Contains(b.contractOf("billing"), `"had"`) })
+			hasRun(s)
+			require.ErrorContains(t, b.refusalOf(change.to...), change.says)
+			b.deploy(b.accepted(change.to...))
+		})
+	}
 }

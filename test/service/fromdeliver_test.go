@@ -71,7 +71,7 @@ func TestDeliver_MovesIntoAServiceAndBackWithItsClaims(t *testing.T) {
 	}
 }
 
-func TestDeliver_ThatHasOnlyObservedBindsNoService(t *testing.T) {
+func TestDeliver_ThatHasOnlyObservedPassesItsClaimsToAService(t *testing.T) {
 	b := setup(t)
 	b.delivers(consumer.Config{Key: consumer.JSONFields("order_id"), Mode: dedup.Observe}, false, "o1")
 	var known atomic.Bool
@@ -82,7 +82,8 @@ func TestDeliver_ThatHasOnlyObservedBindsNoService(t *testing.T) {
 	}))
 	send(s, "orders", OrderPlaced{"o1", 1})
 	b.until("the observing service has found the loop's claim", known.Load)
-	s.then(billsOrders)
+	require.ErrorContains(t, b.refusalOf(billsOrders), "in observe mode it differed: took its keys from a Key of its own")
+	s.then(billsOrders, keyed(consumer.JSONFields("order_id")))
 	require.NotContains(t, b.log.String(), "differs")
 }
 
