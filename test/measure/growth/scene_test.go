@@ -360,6 +360,9 @@ func (s scene) endSaga(ctx context.Context, id dedup.ClaimID) {
 var limit = store.Limit{Messages: page, Bytes: 1 << 20}
 
 func (s scene) outbox(ctx context.Context) {
+	s.handle(ctx, newClaim(young), func(ctx context.Context) { // these go with the COMMIT, and those before a Cancel are staged
+		check(s.st.Append(ctx, store.Message{Topic: "events"}, store.Message{Topic: "events"}))
+	})
 	s.handle(ctx, newClaim(young), func(ctx context.Context) {
 		check(s.st.Append(ctx, store.Message{Topic: "events"}, store.Message{Topic: "events"}, store.Message{Topic: "events", Delay: time.Microsecond},
 			store.Message{Topic: "events", Key: "k", Delay: day}))
