@@ -21,6 +21,9 @@ const passedFile = ".ci/passed"
 
 func notePassed(commit string) error {
 	fmt.Printf("test: %s now names this commit; commit that file, and CI tests what changes from here on\n", passedFile)
+	if err := os.RemoveAll(leftFile); err != nil {
+		return err
+	}
 	return os.WriteFile(passedFile, []byte("# This commit has passed `make test/all`, which writes this file. CI tests what has changed since.\n"+commit+"\n"), 0o644)
 }
 
@@ -52,11 +55,11 @@ type change struct {
 	toolset bool     // a go.mod asks for another Go
 }
 
-// baseOf returns the commit to compare with, and what it is. There is none if the history lacks both.
-func baseOf(ctx context.Context, release string) (commit, is string) {
+// baseOf returns the commit to compare with, and what it is. There is none if the history lacks all three.
+func baseOf(ctx context.Context, tried, release string) (commit, is string) {
 	text, _ := os.ReadFile(passedFile) // the release is next
 	words := append([]string{""}, strings.Fields(string(text))...)
-	for _, base := range [][2]string{{words[len(words)-1], "has passed make test/all"}, {release, "is the last release"}} {
+	for _, base := range [][2]string{{tried, "has passed make test/all but for what " + leftFile + " lists"}, {words[len(words)-1], "has passed make test/all"}, {release, "is the last release"}} {
 		if _, err := output(ctx, "git", "rev-parse", "--verify", "--end-of-options", base[0]+"^{commit}"); err == nil {
 			return base[0], base[1]
 		}
@@ -141,7 +144,12 @@ func readGraph(ctx context.Context, tree tree) (graph, error) {
 
 // addChanged adds what the changes since the base can affect, or every layer if it can't tell.
 func (p *plan) addChanged(ctx context.Context, tree tree, release string) error {
-	base, is := baseOf(ctx, release)
+	unshown, err := readLeft()
+	if err != nil {
+		return fmt.Errorf("%s: %w", leftFile, err)
+	}
+	p.addLeft(tree, unshown)
+	base, is := baseOf(ctx, unshown.Commit, release)
 	if base == "" {
 		p.addEveryLayer(tree, true, "the history has no commit to compare with")
 		return nil
@@ -175,7 +183,7 @@ func sortFiles(tree tree, g graph, files []string) (s sorted) {
 		}
 		inTestdata := strings.Contains("/"+file, "/testdata/")
 		switch {
-		case file == passedFile:
+		case file == passedFile, file == leftFile:
 		case matchesAny(machinery, file):
 			s.machinery = append(s.machinery, file)
 		case tree[owner] != nil && slices.Contains(g[owner].embedded, file):

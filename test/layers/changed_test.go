@@ -121,7 +121,9 @@ func TestChanged_IsComparedWithWhatHasPassedOrWithTheRelease(t *testing.T) {
 		return git("rev-parse", "HEAD")
 	}
 	base := func(release string) string {
-		found, _ := baseOf(t.Context(), release)
+		unshown, err := readLeft()
+		require.NoError(t, err)
+		found, _ := baseOf(t.Context(), unshown.Commit, release)
 		return found
 	}
 	git("init")
@@ -132,6 +134,12 @@ func TestChanged_IsComparedWithWhatHasPassedOrWithTheRelease(t *testing.T) {
 	require.Empty(t, base(""))
 	write(passedFile, strings.Repeat("1", 40)+"\n")
 	require.Equal(t, release, base(release), "the history lacks it")
+	tried := commit()
+	require.NoError(t, left{Commit: tried}.note(t.Context()))
+	require.NoError(t, left{Commit: passed, Packages: []string{"dedup"}}.note(t.Context()))
+	require.Equal(t, release, base(release), "no package has failed, or the tree was another")
+	require.NoError(t, left{Commit: tried, Packages: []string{"dedup"}}.note(t.Context()))
+	require.Equal(t, tried, base(release))
 	require.NoError(t, notePassed(passed))
 	require.Equal(t, passed, base(release))
 	require.Empty(t, cleanCommit(t.Context()))
@@ -147,4 +155,17 @@ func TestChanged_IsComparedWithWhatHasPassedOrWithTheRelease(t *testing.T) {
 	require.ElementsMatch(t, []string{passedFile, "old name.go", "new.go", "untracked.go", "sub/go.mod", "tools/go.mod"}, c.files)
 	require.Equal(t, []string{"example.com/raised", "example.com/raised"}, c.modules)
 	require.False(t, c.toolset)
+}
+
+func TestChanged_RunsInFullWhatARunOfAllHasLeft(t *testing.T) {
+	t.Parallel()
+	tree, err := wholeTree()
+	require.NoError(t, err)
+	g, err := wholeGraph()
+	require.NoError(t, err)
+	p := newPlan()
+	p.addLeft(tree, left{Seed: "17", Packages: []string{"dedup", "gone", "test/e2e"}})
+	p.addChange(tree, g, change{files: []string{leftFile}})
+	require.Equal(t, []string{"full", "full", "not"}, []string{p.form("dedup"), p.form("test/e2e"), p.form("consumer")})
+	require.Equal(t, "17", p.seed)
 }

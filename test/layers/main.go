@@ -6,6 +6,7 @@
 //	layers.go  which package is in which layer, what a layer needs, and its short form: start here
 //	plan.go    which tests of which packages run
 //	changed.go what a change can affect
+//	left.go    what a run of all layers has not shown
 //	inputs.go  the files and programs that a test uses, which its imports do not show
 //	run.go     the servers, and go test
 //	report.go  progress, failures and the last line
@@ -68,8 +69,14 @@ func test(ctx context.Context, name, release string, onlyPlan bool) error {
 		seed, commit = fmt.Sprintf(" with %s=%s", seedVariable, os.Getenv(seedVariable)), cleanCommit(ctx)
 		fmt.Printf("test: every test in full,%s\n", seed)
 	}
+	if p.seed != "" {
+		if err := os.Setenv(seedVariable, p.seed); err != nil {
+			return err
+		}
+	}
 	r := newReport(os.Stdout)
 	if err := errors.Join(p.run(ctx, r), r.verdict(p)); err != nil {
+		err = errors.Join(err, left{commit, os.Getenv(seedVariable), r.unpassed(p)}.note(context.WithoutCancel(ctx)))
 		return fmt.Errorf("FAIL: %s%s, after %v: %w", name, seed, time.Since(began).Round(time.Second), err)
 	}
 	if commit != "" && commit == cleanCommit(ctx) {

@@ -14,6 +14,7 @@ import (
 // plan is what runs.
 type plan struct {
 	tags    string
+	seed    string             // of random tests; empty for their own
 	notes   []string           // about the whole
 	choices map[string]*choice // by the folder of a package
 }

@@ -31,6 +31,7 @@ type report struct {
 	running  map[string]map[string]*strings.Builder // the output so far, by package and test
 	ended    map[string]bool                        // tests, each behind its package
 	packages int                                    // that have ended
+	passed   []string                               // the folders of those that go test has passed
 	faults   []string
 }
 
@@ -113,7 +114,9 @@ func (r *report) endTest(e event, name string, output *strings.Builder) {
 func (r *report) endPackage(e event, dir string) {
 	outputs := r.running[dir]
 	delete(r.running, dir)
-	r.packages++
+	if r.packages++; e.Action == "pass" {
+		r.passed = append(r.passed, dir)
+	}
 	for _, test := range slices.Backward(slices.Sorted(maps.Keys(outputs))) {
 		if text := outputs[test].String(); e.Action == "fail" {
 			r.say(text)
@@ -176,11 +179,29 @@ func (r *report) verdict(p *plan) error {
 		return errors.New("  " + strings.Join(slices.Compact(r.faults), "\n  "))
 	}
 	for dir, c := range p.choices {
-		for _, test := range c.tests {
-			if !r.ended[dir+" "+test] && !strings.HasPrefix(test, "Example") { // one without output is only compiled
-				return fmt.Errorf("  %s %s has not run", dir, test)
-			}
+		if test := r.firstNotRun(dir, c); test != "" {
+			return fmt.Errorf("  %s %s has not run", dir, test)
 		}
 	}
 	return nil
+}
+
+// firstNotRun returns a chosen test of a package that has not ended, or "".
+func (r *report) firstNotRun(dir string, c *choice) string {
+	for _, test := range c.tests {
+		if !r.ended[dir+" "+test] && !strings.HasPrefix(test, "Example") { // one without output is only compiled
+			return test
+		}
+	}
+	return ""
+}
+
+// unpassed returns the packages of a plan that have a fault, or have not run to their end.
+func (r *report) unpassed(p *plan) []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(p.choices)), func(dir string) bool {
+		hasFault := slices.ContainsFunc(r.faults, func(fault string) bool { return strings.HasPrefix(fault+" ", dir+" ") })
+		return slices.Contains(r.passed, dir) && !hasFault && r.firstNotRun(dir, p.choices[dir]) == ""
+	})
 }

@@ -33,10 +33,13 @@ func TestReport_FailsForAllThatIsNoPass(t *testing.T) {
 			tests.Dir, tests.Env = dir, append(os.Environ(), "GOWORK=off")
 			_ = follow(tests, r) // the report alone must know
 			err := r.verdict(&plan{choices: map[string]*choice{".": {tests: []string{"TestIt"}}}})
+			unpassed := r.unpassed(&plan{choices: map[string]*choice{".": {tests: []string{"TestIt"}}, "unstarted": {}}})
 			if c.verdict == "" {
 				require.NoError(t, err)
+				require.Equal(t, []string{"unstarted"}, unpassed)
 			} else {
 				require.EqualError(t, err, c.verdict)
+				require.Equal(t, []string{".", "unstarted"}, unpassed)
 			}
 			require.Contains(t, printed.String(), c.printed)
 			require.NotContains(t, printed.String(), "quiet")
