@@ -123,9 +123,11 @@ func TestCutOff_IsToldToOperatorsOfIdleProcessesUntilItIsOver(t *testing.T) {
 	cut, toBroker := over(t, direct)
 	b.adjust = func(broker.Broker) broker.Broker { return cut }
 	b.start(role{Name: billing})
-	b.until("the later two beat", func() bool {
+	b.until("all have beaten since the last has begun, which would otherwise pass for a replacement", func() bool {
 		readers := b.fact(billing).Readers
-		return len(readers) == 3 && len(slices.DeleteFunc(readers, func(one servicestate.Reader) bool { return !one.Beats })) >= 2
+		return len(readers) == 3 && !slices.ContainsFunc(readers, func(reader servicestate.Reader) bool {
+			return !reader.Beats || slices.ContainsFunc(readers, func(other servicestate.Reader) bool { return other.Began.After(reader.Seen) })
+		})
 	})
 	require.Empty(t, b.cutOff())
 
