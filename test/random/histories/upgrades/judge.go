@@ -109,6 +109,21 @@ func (b books) faults(consumers script.Story) (all []*fault) {
 	return all
 }
 
+// passedLetters returns the dead letters that v0.7.0 lets later messages pass, although their consumer has an order. This tree holds those
+// messages, so its books would differ. v0.7.0 holds a key only with HoldKey, and never for a message that names no type.
+func (b books) passedLetters(consumers script.Story) (all []*fault) {
+	for _, consumer := range consumers {
+		holds := consumer.Has("hold") && !consumer.Has("no-defer")
+		hasOrder := consumer.Has("ordered") || holds && consumer.Name == "accounts"
+		for _, letter := range b.leftovers {
+			if hasOrder && letter.Consumer == consumer.Name && !letter.waits() && (!holds || strings.Contains(letter.Why, "names no type")) {
+				all = append(all, &fault{verdict: "passed", what: letter.Message + " of " + letter.Consumer, why: letter.Why, intent: letter.intent()})
+			}
+		}
+	}
+	return all
+}
+
 func (b books) whyMissing(missing item) string {
 	for _, one := range b.leftovers {
 		if one.intent() == missing.ID && (one.Consumer == missing.Consumer || one.Consumer == "checkout" && missing.Consumer == "selling") {

@@ -186,7 +186,7 @@ func (r *run) compare(ctx context.Context, b *bed, s script.Story, tries int) (c
 		if err != nil || c.wrong != nil {
 			return c, err
 		}
-		faults := alone.faults(consumers)
+		faults := append(alone.faults(consumers), alone.passedLetters(consumers)...)
 		if len(faults) == 0 {
 			break
 		}

@@ -124,7 +124,11 @@ var consumers = map[string]func(part){
 		default:
 			handle(p, Orders, "", func(o OrderPlaced) entry { return entry(o) })
 		}
-		if p.Has("refunds") {
+		switch {
+		case p.Has("refunds") && p.Has("ordered"): // a consumer is refused if only some of its types have an ordering key
+			type OrderRefunded Booking
+			handle(p, Refunds, "", func(r OrderRefunded) entry { return entry{ID: r.ID, Cents: r.Cents} })
+		case p.Has("refunds"):
 			handle(p, Refunds, "", func(r OrderRefunded) entry { return entry(r) })
 		}
 	},
