@@ -161,9 +161,12 @@ func TestRelay_ADeadRedrivenCopyDoesNotHoldItsKey(t *testing.T) {
 	require.NoError(t, tx.Commit(t.Context()))
 	b.run(nil)
 	b.published("later")
-	state, err := b.st.State(t.Context())
-	require.NoError(t, err)
-	require.EqualValues(t, 1, state.Dead, "an operator is still called")
+	dead := func() int64 { // the relay parks a message after the sink has answered for its whole page
+		state, err := b.st.State(t.Context())
+		require.NoError(t, err)
+		return state.Dead
+	}
+	b.eventually(func() bool { return dead() == 1 }, func() string { return fmt.Sprint("an operator is still called; dead: ", dead()) })
 }
 
 func TestRelay_SaysSoonThatANewcomerPublishesElsewhereAfterHoursBesideAnother(t *testing.T) {
