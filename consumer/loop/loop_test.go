@@ -366,12 +366,19 @@ func TestRedrive_IsRefusedForAnObserverAndNeverKeepsItFromStarting(t *testing.T)
 	})
 }
 
-func TestRun_WarnsOfAnotherKeyThanTheOneThatWasObserved(t *testing.T) {
+func TestRun_RefusesAnotherKeyThanTheOneThatHasObservedAMessage(t *testing.T) {
 	t.Parallel()
+	otherKey := func(c *oncebox.Settings) { c.Key = consumer.JSONFields("id") }
+	simulated(t, func(t *testing.T, b *bed) {
+		stop := b.start(b.service("billing", b.billing, observing))
+		b.deliver("o1", "a")
+		stop()
+		require.ErrorContains(t, b.service("billing", b.billing, otherKey).Run(t.Context()), "in observe mode its key was")
+	})
 	simulated(t, func(t *testing.T, b *bed) {
 		b.start(b.service("billing", b.billing, observing))()
-		b.start(b.service("billing", b.billing, func(c *oncebox.Settings) { c.Key = consumer.JSONFields("id") }))
-		require.Contains(t, b.logged(), "in observe mode its key was")
+		b.start(b.service("billing", b.billing, otherKey))()
+		require.NotContains(t, b.logged(), "differs", "no message can run again")
 	})
 }
 
