@@ -124,3 +124,27 @@ func TestMiddleware_WaitsWhileItMayNotReadEarlierDeployments(t *testing.T) {
 		require.Equal(t, 1, runs, refusal)
 	})
 }
+
+func TestMiddleware_TakesAFallbackBehindItsKey(t *testing.T) {
+	t.Parallel()
+	order, cents, id := consumer.JSONFields("order"), consumer.JSONFields("cents"), consumer.MessageUUID()
+	for name, change := range map[string]struct {
+		mode      dedup.Mode
+		from, to  consumer.Keyer
+		isRefused bool
+	}{
+		"one":             {dedup.Enforce, order, consumer.FirstOf(order, id), false},
+		"another":         {dedup.Enforce, consumer.FirstOf(order, id), consumer.FirstOf(order, id, cents), false},
+		"in front":        {dedup.Enforce, order, consumer.FirstOf(id, order), true},
+		"in between":      {dedup.Enforce, consumer.FirstOf(order, id), consumer.FirstOf(order, cents, id), true},
+		"after observing": {dedup.Observe, order, consumer.FirstOf(order, id), true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			database := memory.New()
+			deploy(t, database, consumer.Config{Name: "billing", Key: change.from, Mode: change.mode}, false)
+			runs, refusal := deploy(t, database, consumer.Config{Name: "billing", Key: change.to}, false)
+			require.Zero(t, runs, name)
+			require.Equal(t, change.isRefused, refusal != "", "%s: %s", name, refusal)
+		})
+	}
+}

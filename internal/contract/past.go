@@ -77,7 +77,8 @@ func (p Past) Refusal(now Wired) error {
 		if was.Leased != now.Leased {
 			refuse(Change{"leased", strconv.FormatBool(now.Leased)}, "changes between New and NewLeased, whose claims are separate. Earlier messages would be handled again if they return")
 		}
-		if change := was.KeyChange(now.Key); change != "" {
+		hasEnforced := len(p.Read[p.Name]) > 0 // the claims of an observer count only under its very key
+		if change := was.KeyChange(now.Key); change != "" && (!hasEnforced || !was.isKeptBy(now.Key)) {
 			refuse(Change{"keys", was.Key, now.Key}, "%s. If the keys differ, earlier messages are handled again if they return: set the Key that it had", change)
 		}
 	}
