@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -86,6 +87,17 @@ func TestLeasedObserve_WritesWhatBelongsToAnEffectWhoeverHasLeft(t *testing.T) {
 	})
 	require.NoError(t, err)
 	b.charged(0, "1")
+}
+
+func TestLeasedObserve_RepeatsOnlyItsWritesAfterAConflict(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := setupLeased(t, observing)
+		b.acked("1", b.chargeAmidRivals(5*time.Second))
+		b.charged(1, "1")
+		b.nacked("2", b.chargeAmidRivals(time.Hour))
+		b.charged(2, "1")
+	})
 }
 
 func TestReconciliation_LeavesWhatWasOnlyObserved(t *testing.T) {
