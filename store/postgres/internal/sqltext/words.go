@@ -52,10 +52,10 @@ func FirstWrite(sql string) string {
 	}
 	words, before := wordsOf(sql), ";"
 	for i, word := range words {
-		begins, inWith := before == ";", before == "(" || before == ")"
+		begins, isNested := before == ";", before == "(" || before == ")" || before == "analyze"
 		switch before = word; word {
 		case "insert", "update", "delete", "merge":
-			begins = begins || inWith
+			begins = begins || isNested
 		case "truncate", "copy", "call":
 		case "do": // its body is a constant
 			if begins {

@@ -68,6 +68,8 @@ func TestFirstWrite_NamesTheCommandAndItsTargetAndNoConstant(t *testing.T) {
 		`WITH gone AS (DELETE FROM cart RETURNING *) SELECT * FROM gone`:  "DELETE cart",
 		`WITH due AS (SELECT 1) MERGE INTO stock USING due ON true`:       "MERGE stock",
 		`SELECT 1; TRUNCATE TABLE cart`:                                   "TRUNCATE cart",
+		`EXPLAIN ANALYZE DELETE FROM cart`:                                "DELETE cart",
+		`EXPLAIN DELETE FROM cart`:                                        "",
 		`CALL pay(1)`:                                                     "CALL pay",
 		`SELECT * FROM cart FOR UPDATE;`:                                  "",
 		`WITH a AS (SELECT 'insert into b') SELECT count(*) copy FROM a`:  "",
