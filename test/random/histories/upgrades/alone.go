@@ -64,8 +64,9 @@ func (b books) wrongAlone(program script.Story) *fault {
 
 // dueAt returns the messages that a consumer is to book. The fault is about one that it had to keep.
 func (b books) dueAt(consumer script.Step, program script.Story) (all []due, dropped *fault) {
+	pinned := make(guesses)
 	for _, m := range b.sent {
-		read := readingOf(consumer, program, m)
+		read := readingOf(consumer, program, m, pinned)
 		id, cents := m.content()
 		kept := slices.ContainsFunc(b.leftovers, func(one leftover) bool {
 			return one.Database == m.database() &&

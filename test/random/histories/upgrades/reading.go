@@ -1,6 +1,7 @@
 package upgrades
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 	"strconv"
@@ -23,28 +24,42 @@ type reading struct {
 const (
 	firstKnownName = "the first name that has a handler counts"
 	nameless       = "a message without a type goes to the only handler"
-	unstatedName   = "the only handler takes a whole envelope whose name is written like none that is stated"
+	unstatedName   = "the only handler takes a whole envelope, if no name is stated for it"
 	ignored        = "a type in Ignore is acked"
 	forAnother     = "a type that another consumer handles is acked"
 	unhandled      = "a type without a handler is kept"
 )
 
-// readingOf returns what one of a program's consumers must do with a message.
-func readingOf(consumer script.Step, program script.Story, m sent) reading {
+// guesses has the first name that a consumer has guessed to be each kind, by database and kind. No other counts.
+type guesses map[[2]any]string
+
+func (g guesses) pins(m sent, kind shop.Kind, name string) bool {
+	of := [2]any{m.database(), kind}
+	g[of] = cmp.Or(g[of], name)
+	return g[of] == name
+}
+
+// readingOf returns what one of a program's consumers must do with a message, after the earlier ones have left pinned.
+func readingOf(consumer script.Step, program script.Story, m sent, pinned guesses) reading {
 	own, handlers := handledBy(consumer), kindsOf(consumer)
 	inHeaders, inBody := m.names(consumer)
 	names := slices.Concat(inHeaders, inBody)
 	isIn := func(known map[string]shop.Kind) int {
 		return slices.IndexFunc(names, func(name string) bool { return known[name] != shop.Kind{} })
 	}
-	switch first := isIn(own); {
+	first := isIn(own)
+	if isGuess := first > 0 && strings.HasSuffix(names[first-1], "."+names[first]); isGuess && (consumer.Has("aliases") || !pinned.pins(m, own[names[first]], names[first-1])) {
+		names = slices.Delete(names, first, first+1)
+		first = isIn(own)
+	}
+	switch {
 	case first >= 0:
 		return reading{own[names[first]], firstKnownName}
 	case len(names) == 0 && consumer.Has("ignore-nameless"), isIn(ignoredBy(consumer)) >= 0:
 		return reading{rule: ignored}
 	case len(handlers) == 1 && len(names) == 0:
 		return reading{handlers[0], nameless}
-	case len(handlers) == 1 && len(inHeaders) == 0 && takesWhole(consumer, m):
+	case len(handlers) == 1 && len(inHeaders) == 0 && takesWhole(consumer, m) && pinned.pins(m, handlers[0], inBody[0]):
 		return reading{handlers[0], unstatedName}
 	case len(names) > 0 && consumer.Has("ignore-others"):
 		return reading{rule: ignored}
@@ -101,13 +116,11 @@ func ignoredBy(consumer script.Step) map[string]shop.Kind {
 	return known
 }
 
-// takesWhole reports whether a consumer gets a message with its envelope, and has stated no name like the one there.
+// takesWhole reports whether a consumer gets a message with its envelope, and has stated no name for its type.
 func takesWhole(consumer script.Step, m sent) bool {
-	if !m.HasAny("cloudevent", "eventbridge") { // it only has the members of an envelope
-		return true
-	}
-	stated := map[string]bool{"": isRenamed(consumer) && !consumer.Has("unnamed"), "alias": consumer.Has("aliases")}
-	return consumer.HasAny("whole-event", "own-decode") && !stated[m.OneOf("", keysOf(namings)...)]
+	isStated := isRenamed(consumer) && !consumer.Has("unnamed") || consumer.Has("aliases")
+	isEnvelope := m.HasAny("cloudevent", "eventbridge") // others only have the members of one
+	return !isStated && (!isEnvelope || consumer.HasAny("whole-event", "own-decode"))
 }
 
 // The headers that name a type, in the order in which they count. In the second list, a class is also known without its package.

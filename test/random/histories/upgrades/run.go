@@ -186,7 +186,7 @@ func (r *run) compare(ctx context.Context, b *bed, s script.Story, tries int) (c
 		if err != nil || c.wrong != nil {
 			return c, err
 		}
-		faults := append(alone.faults(consumers), alone.passedLetters(consumers)...)
+		faults := slices.Concat(alone.faults(consumers), alone.passedLetters(consumers), alone.wrongGuesses(consumers))
 		if len(faults) == 0 {
 			break
 		}
