@@ -310,19 +310,17 @@ func deferredID(of store.Deferred, fingerprint dedup.Fingerprint) [16]byte {
 	return digest("oncebox deferred 1", string(of.Lane[:]), string(letter[:]), string(fingerprint.Bytes()))
 }
 
-var errDeferLimit = errors.New("the consumer has reached its limit of deferred messages")
-
 // putAside stores a message that has come from the broker.
 func (c *Core) putAside(ctx context.Context, d *delivery, message store.Deferred, delay time.Duration) error {
-	if !d.deferral.retrier.HasRoom(message.Metadata[headers.Tenant]) {
-		facts := append([]any{"limit", d.deferral.config.Limit}, c.roles.Next("stuck")...)
-		c.LogFault(ctx, slog.LevelWarn, "too many messages are deferred: further ones stay with the broker, and may hold others up", facts...)
-		return errDeferLimit
-	}
 	c.keepAge(d, &message)
 	recording, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
 	err := d.deferral.retrier.Defer(recording, message, delay)
+	if errors.Is(err, retrier.ErrFull) {
+		facts := append([]any{"limit", d.deferral.config.Limit}, c.roles.Next("stuck")...)
+		c.LogFault(ctx, slog.LevelWarn, "too many messages are deferred: further ones stay with the broker, and may hold others up", facts...)
+		return err
+	}
 	if c.noteStore(ctx, err); err == nil {
 		d.origin.PutAside.Store(true)
 	}
@@ -343,7 +341,7 @@ func (c *Core) deferBehind(ctx context.Context, d *delivery, stamp time.Time) Ou
 	message := c.deferred(d)
 	message.Stamp = stamp
 	switch err := c.putAside(ctx, d, message, 0); {
-	case errors.Is(err, errDeferLimit):
+	case errors.Is(err, retrier.ErrFull):
 		return c.retryLater(ctx, d, d.event(EventBusy), fmt.Errorf("%w: earlier messages of its key are deferred, and %w", ErrBusy, err))
 	case err != nil:
 		return c.retryAfterOutage(ctx, d, err)

@@ -4,6 +4,7 @@ package retrier
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -54,6 +55,10 @@ type Retrier struct {
 	busy   atomic.Int64
 	woken  chan struct{} // has a value when next was lowered
 
+	// counting keeps deliveries that run side by side from taking the same room. begun and ended count the calls of Defer that have got room.
+	counting     sync.Mutex
+	begun, ended atomic.Int64
+
 	mu    sync.Mutex
 	next  time.Time // when to look at the store
 	urged bool      // next is sooner than the usual poll
@@ -100,16 +105,34 @@ func (r *Retrier) countFor(message store.Deferred, change int) {
 // Room returns how many messages are missing to the limit. What other processes defer is seen within five polls.
 func (r *Retrier) Room() int { return r.config.Limit - int(r.count.Load()) }
 
-// Defer stores a message, and makes sure that it is taken in time.
+// ErrFull is the error of [Retrier.Defer] for a message that finds no room.
+var ErrFull = errors.New("the consumer has reached its limit of deferred messages")
+
+// Defer stores a message if there is room, and makes sure that it is taken in time.
 func (r *Retrier) Defer(ctx context.Context, message store.Deferred, delay time.Duration) error {
+	if !r.takeRoom(message) {
+		return ErrFull
+	}
+	defer r.ended.Add(1)
 	first, err := r.config.Store.Deferring.Defer(ctx, message, delay)
 	if err != nil {
-		return err
-	}
-	if r.countFor(message, 1); first {
+		r.countFor(message, -1)
+	} else if first {
 		r.lookIn(delay)
 	}
-	return nil
+	return err
+}
+
+// takeRoom counts a message before it is stored, or reports false.
+func (r *Retrier) takeRoom(message store.Deferred) bool {
+	r.counting.Lock()
+	defer r.counting.Unlock()
+	if !r.HasRoom(message.Metadata[headers.Tenant]) {
+		return false
+	}
+	r.countFor(message, 1)
+	r.begun.Add(1)
+	return true
 }
 
 // DeferAll is Defer for messages with claims, in their order and without a delay. After an error, the first few may be stored.
@@ -230,9 +253,13 @@ const storeTimeout = 10 * time.Second
 func (r *Retrier) tend(ctx context.Context, every time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
+	ended := r.ended.Load()
 	count, err := r.config.Store.Deferring.TendDeferred(ctx, r.config.Of, every/2, max(2*r.config.Limit, r.config.Limit)) // the first may overflow
 	if err == nil {
-		r.count.Store(int64(count))
+		// The store may or may not have counted the messages that were deferred meanwhile.
+		r.counting.Lock()
+		defer r.counting.Unlock()
+		r.count.Store(min(max(r.count.Load(), int64(count)), int64(count)+r.begun.Load()-ended))
 	}
 	return err
 }

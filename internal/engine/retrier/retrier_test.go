@@ -148,6 +148,34 @@ func TestRetrier_IsFullAtItsLimitOfMessagesWithAClaim(t *testing.T) {
 	})
 }
 
+// slowDeferring is a store whose writes take a second, and whose counts are two seconds old.
+type slowDeferring struct{ store.Deferring }
+
+func (s slowDeferring) Defer(ctx context.Context, message store.Deferred, delay time.Duration) (bool, error) {
+	time.Sleep(time.Second)
+	return s.Deferring.Defer(ctx, message, delay)
+}
+
+func (s slowDeferring) TendDeferred(ctx context.Context, of store.Retrier, every time.Duration, most int) (int, error) {
+	defer time.Sleep(2 * time.Second)
+	return s.Deferring.TendDeferred(ctx, of, every, most)
+}
+
+func TestRetrier_KeepsItsLimitWhileDeliveriesAndACountOverlap(t *testing.T) {
+	simulated(t, acks, func(b *bed) {
+		b.config.Store.Deferring = slowDeferring{b.config.Store.Deferring}
+		var deliveries sync.WaitGroup
+		refusals := make([]error, 5)
+		for i := range refusals {
+			deliveries.Go(func() { refusals[i] = b.Defer(b.t.Context(), message(fmt.Sprint(i)), time.Hour) })
+		}
+		b.runFor(3 * time.Second)
+		deliveries.Wait()
+		require.ElementsMatch(b.t, []error{nil, nil, nil, retrier.ErrFull, retrier.ErrFull}, refusals)
+		require.Zero(b.t, b.Room())
+	})
+}
+
 func TestRetrier_KeepsRoomForOtherTenantsUntilTwiceItsLimit(t *testing.T) {
 	simulated(t, acks, func(b *bed) {
 		fill := func(tenant string, delay time.Duration) (count int) {
