@@ -95,6 +95,7 @@ func Command() *cobra.Command {
 		if err := checkColumns(columns); err != nil {
 			return err
 		}
+		columns.OfBank = provider == "bank-transfer"
 		action := compare.Action{Reconcile: repair.Reconcile{
 			Order: repair.Order{Who: o.Who, Why: o.Why}, Provider: provider, Finish: finish, IgnoreAmounts: ignoreAmounts, Release: release,
 		}}

@@ -48,3 +48,37 @@ func TestRead_TakesTheFirstVersionOfEachCamt(t *testing.T) {
 		require.Equal(t, []string{samples["camt053.xml"], format}, []string{got, summary.Format})
 	}
 }
+
+func TestRead_ACreditInABanksTableIsUnclear(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		table  string
+		ofBank bool
+		rows   string
+	}{
+		{"amount,status\n1,a,-7.00,Booked\n2,a,7.00,Booked", false, "1 done A; 2 unclear A"},
+		{"amount,status,D/C\n1,a,7.00,Booked,D\n2,a,7.00,Booked,C", false, "1 done A; 2 unclear A"},
+		{"amount\n1,a,7.00\n2,b,-7.00\n3,c,7.00", true, "1 unclear A; 2 unsaid B; 3 unclear C"},
+		{"amount\n1,a,7.00\n2,b,7.00", true, "1 unsaid A; 2 unsaid B"},
+		{"amount,status\n1,a,7.00,paid\n2,b,-7.00,paid", false, "1 done A; 2 done B"},
+	} {
+		got, _, err := read("object,idempotency_key,"+c.table, statement.Columns{OfBank: c.ofBank})
+		require.NoError(t, err)
+		require.Equal(t, c.rows, got, c.table)
+	}
+}
+
+func TestRead_TellsAPayeeNamedTotalFromASum(t *testing.T) {
+	t.Parallel()
+	got, _, err := read("Payee,Reference,ID\nTotal,"+referenceA+",T1\nTotal,1 row,\nSumme,,\n", statement.Columns{Reference: "Reference", Object: "ID"})
+	require.NoError(t, err)
+	require.Equal(t, "T1 unsaid A", got)
+}
+
+func TestRead_NamesTheEncodingIfAColumnIsNotFound(t *testing.T) {
+	t.Parallel()
+	_, _, err := read("ID;Tytu\xb3\n1;a\n", statement.Columns{Reference: "Tytuł"})
+	require.ErrorContains(t, err, "save it as UTF-8")
+	_, _, err = read("ID;Title\n1;a\n", statement.Columns{Reference: "Tytuł"})
+	require.NotContains(t, err.Error(), "UTF-8")
+}

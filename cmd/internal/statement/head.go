@@ -131,6 +131,14 @@ func (r *reader) layoutOf(h *head, formats ...func(*head) *layout) (form *layout
 	return form
 }
 
+// shortestKey is the length of the part of a key or reference that banks keep.
+const shortestKey = 16
+
+// namesPayment reports whether a row has room for a key or a reference, which a line with a sum has not.
+func (h *head) namesPayment(form *layout, row cells) bool {
+	return len(row.at(h.key)) >= shortestKey || slices.ContainsFunc(form.references, func(column int) bool { return len(row.at(column)) >= shortestKey })
+}
+
 func (h *head) row(form *layout, values cells) (payments.Row, error) {
 	row, err := form.row(values)
 	row.Key = values.at(h.key)

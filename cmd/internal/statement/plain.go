@@ -15,7 +15,7 @@ func (r *reader) plain(h *head) *layout {
 	object, status := h.chosen(r.named.Object, "object"), h.chosen(r.named.Status, "took_effect", "status")
 	isTruth := status >= 0 && h.names[status] == "tookeffect"
 	amount := r.plainAmount(h)
-	return &layout{format: plainFormat, status: status, row: func(c cells) (payments.Row, error) {
+	return &layout{format: plainFormat, status: status, direction: r.plainDirection(h, status), row: func(c cells) (payments.Row, error) {
 		row := payments.Row{Object: c.at(object), State: payments.Unsaid}
 		switch {
 		case isTruth:

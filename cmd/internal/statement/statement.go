@@ -32,6 +32,8 @@ type Columns struct {
 	Unit Unit
 	// Code is the currency of rows that name none.
 	Code string
+	// OfBank means that the rows are the bookings of a bank account, where a transfer is a debit.
+	OfBank bool
 }
 
 // Unit is what an amount counts.
@@ -51,6 +53,9 @@ type reader struct {
 	payments.Summary
 	named Columns
 	each  func(payments.Row) error
+	// hasDebits means that a generic table has shown a debit. Until then, unsigned has its rows whose direction is unknown.
+	hasDebits bool
+	unsigned  []payments.Row
 }
 
 // Read calls each for every row of a statement, and stops at the first error. After an error, discard the rows

@@ -25,6 +25,8 @@ type layout struct {
 	lags bool
 	// frames reports whether a line is a header or footer of the file. Optional.
 	frames func(cells) bool
+	// direction says which way the money of a row has gone. It is nil if the format's own columns tell a return from a payment.
+	direction func(cells) direction
 	// row reads all but key and references.
 	row func(cells) (payments.Row, error)
 }
@@ -32,6 +34,9 @@ type layout struct {
 // table reads a table as programs and spreadsheets save it.
 func (r *reader) table() error {
 	h, separator, form, err := r.findHead()
+	if err != nil && r.recoded {
+		return fmt.Errorf("%w; the file is not in UTF-8, and was read as Windows-1252: if it has another encoding, save it as UTF-8", err)
+	}
 	if err != nil {
 		return err
 	}
@@ -40,7 +45,7 @@ func (r *reader) table() error {
 		line := r.number + 1
 		row, err := r.cells(separator)
 		if errors.Is(err, io.EOF) {
-			return nil
+			return r.emitUnsigned()
 		}
 		if err == nil {
 			err = r.tableRow(h, form, row)
@@ -60,7 +65,7 @@ func (r *reader) tableRow(h *head, form *layout, row cells) error {
 	}
 	noStatus := first == form.status || row.at(form.status) == ""
 	switch {
-	case noStatus && slices.Contains(totals, fold(row[first])), noStatus && len(row) < len(h.names) && strings.HasPrefix(row[0], "#"):
+	case noStatus && slices.Contains(totals, fold(row[first])) && !h.namesPayment(form, row), noStatus && len(row) < len(h.names) && strings.HasPrefix(row[0], "#"):
 		return nil
 	case len(row) < len(h.names) || len(row.trimmed()) > h.width:
 		return fmt.Errorf("wrong number of fields, %d where the head has %d: remove the line if it is no payment, or download the file again", len(row), len(h.names))
@@ -71,7 +76,10 @@ func (r *reader) tableRow(h *head, form *layout, row cells) error {
 	if err != nil {
 		return err
 	}
-	return r.emit(read)
+	if form.direction == nil {
+		return r.emit(read)
+	}
+	return r.emitDirected(read, form.direction(row))
 }
 
 // findHead reads up to the header line, and detects the separator from it.

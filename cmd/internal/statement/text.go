@@ -24,6 +24,8 @@ type text struct {
 	in     *bufio.Reader
 	source *source
 	number int // of the line that was read last
+	// recoded means that a line was not in UTF-8.
+	recoded bool
 }
 
 // newText detects UTF-16 by its byte order mark, or by zero bytes in the first characters.
@@ -58,6 +60,7 @@ func (t *text) line() (string, error) {
 	t.number++
 	line = strings.TrimPrefix(strings.TrimRight(line, "\n\x1a"), byteOrderMark) // also where files were joined
 	if !utf8.ValidString(line) {
+		t.recoded = true
 		return charmap.Windows1252.NewDecoder().String(line)
 	}
 	return line, nil
