@@ -45,7 +45,7 @@ type Config struct {
 	Recovery consumer.Recovery
 
 	// Applies reports whether a request is guarded. Other requests pass through, so their handlers must have no
-	// side effects; a key on such a PUT, DELETE or POST is logged. Defaults to POST and PATCH requests.
+	// side effects. Defaults to POST and PATCH, and to every other unsafe method if the request has a key.
 	Applies func(*http.Request) bool
 	// Header is the request header that carries the key. Defaults to Idempotency-Key.
 	//
@@ -143,10 +143,12 @@ type Config struct {
 func Everyone(*http.Request) (string, error) { return dedup.Global, nil }
 
 func (c Config) withDefaults(st consumer.LeasedStore) Config {
-	if c.Applies == nil {
-		c.Applies = func(r *http.Request) bool { return r.Method == http.MethodPost || r.Method == http.MethodPatch }
-	}
 	c.Header = cmp.Or(c.Header, DefaultHeader)
+	if c.Applies == nil {
+		c.Applies = func(r *http.Request) bool {
+			return r.Method == http.MethodPost || r.Method == http.MethodPatch || !onlyReads(r) && len(r.Header.Values(c.Header)) > 0
+		}
+	}
 	c.MaxBodyBytes = cmp.Or(c.MaxBodyBytes, defaultMaxBodyBytes)
 	c.KeyReusedStatus = cmp.Or(c.KeyReusedStatus, http.StatusUnprocessableEntity)
 	c.HandlerTimeout = cmp.Or(c.HandlerTimeout, defaults.HandlerTimeout)

@@ -1,7 +1,6 @@
 package httpguard
 
 import (
-	"log/slog"
 	"net/http"
 
 	"github.com/oncebox/oncebox/dedup"
@@ -21,12 +20,12 @@ func onlyReads(r *http.Request) bool {
 
 // pass serves a request without a record and without a transaction.
 func (g *Guard) pass(w http.ResponseWriter, r *http.Request, next http.Handler, applies bool) {
-	if !applies {
-		g.noteUnguarded(r)
-	} else if refused := g.admitKeyless(r); refused != nil {
-		refused.write(w)
-		g.tell(r.Context(), Answered{How: refused.Code})
-		return
+	if applies {
+		if refused := g.admitKeyless(r); refused != nil {
+			refused.write(w)
+			g.tell(r.Context(), Answered{How: refused.Code})
+			return
+		}
 	}
 	next.ServeHTTP(w, r)
 }
@@ -45,21 +44,8 @@ func (g *Guard) admitKeyless(r *http.Request) *problem {
 // admitUnguarded is for a request to which the guard does not apply, and that gets a transaction all the same. The program's own
 // Applies may leave out a sign-in, which has no caller yet.
 func (g *Guard) admitUnguarded(r *http.Request) *problem {
-	if g.noteUnguarded(r); onlyReads(r) || g.chosen {
+	if onlyReads(r) || g.chosen {
 		return nil
 	}
 	return g.admitKeyless(r)
-}
-
-// noteUnguarded warns if a client relies on a key that the guard does not read.
-func (g *Guard) noteUnguarded(r *http.Request) {
-	if !onlyReads(r) && g.hasKey(r) {
-		method := "other"
-		switch r.Method {
-		case http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete:
-			method = r.Method
-		}
-		g.tally.Log(r.Context(), g.config.Logger, slog.LevelWarn, "unguarded "+method, "a request's idempotency key is ignored, so its retry runs again",
-			"guard", g.config.Name, "method", method, "next", "unless its handler is safe to repeat, include the request in Config.Applies")
-	}
 }

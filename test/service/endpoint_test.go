@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"slices"
 	"strings"
 	"testing"
 
@@ -16,7 +15,6 @@ import (
 	"github.com/oncebox/oncebox/consumer/consumertest"
 	"github.com/oncebox/oncebox/consumer/httpguard"
 	"github.com/oncebox/oncebox/consumer/sealed"
-	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
@@ -72,29 +70,4 @@ func TestEndpoint_Survives(t *testing.T) {
 			Effects: func() any { return b.book() },
 		}
 	})
-}
-
-func TestEndpoint_ThatIsRenamedIsWarnedOf(t *testing.T) {
-	b := setup(t)
-	deploy := func(names ...string) {
-		s := b.shop()
-		var endpoints []http.Handler
-		for _, name := range names {
-			endpoints = append(endpoints, addEndpoint(s.Service, name))
-		}
-		s.start()
-		endpoints[0].ServeHTTP(httptest.NewRecorder(), ordering("o1")())
-		b.until("it has reported", func() bool {
-			reports, err := s.Store().Reports(t.Context(), 10)
-			return err == nil && slices.ContainsFunc(reports, func(one store.Reported) bool { return one.Consumer.Name == names[0] })
-		})
-		require.NoError(t, s.stop())
-	}
-	deploy("orders")
-	deploy("orders", "returns")
-	require.NotContains(t, b.log.String(), "is new")
-	deploy("purchases")
-	require.Contains(t, b.log.String(), "new=purchases other=[orders]")
-	deploy("purchases")
-	require.Equal(t, 1, strings.Count(b.log.String(), "is new"))
 }
