@@ -60,7 +60,7 @@ func TestJetStream_AStreamThatKeepsOnlyWhatAConsumerIsThereForGetsNothingElse(t 
 	require.Equal(t, 2, info.State.Consumers, "the stream would keep messages for the relay")
 }
 
-func TestJetStream_AStreamWithSourcesDoublesNothingLate(t *testing.T) {
+func TestJetStream_MessagesWaitForADuplicateWindow(t *testing.T) {
 	t.Parallel()
 	url := os.Getenv("ONCEBOX_NATS_URL")
 	b := setupJetStreamSink(t, url)
@@ -68,8 +68,14 @@ func TestJetStream_AStreamWithSourcesDoublesNothingLate(t *testing.T) {
 	stream := b.stream(b.name, func(c *jetstream.StreamConfig) { c.Sources = []*jetstream.StreamSource{{Name: "FROM" + b.name}} })
 	require.Zero(t, stream.CachedInfo().Config.Duplicates, "the server has made one up")
 	message := out(b.name+".a", "", 1)
+	refusal := b.publish(message)[0]
+	require.ErrorIs(t, refusal, outbox.ErrTopicOutage)
+	require.ErrorContains(t, refusal, "no duplicate window")
+	config := stream.CachedInfo().Config
+	config.Duplicates = time.Minute
+	_, err := b.js.UpdateStream(t.Context(), config)
+	require.NoError(t, err)
 	require.NoError(t, b.publish(message)[0])
-	require.Contains(t, b.logged.String(), "no duplicate window")
 	b.forget(url, "")
 	require.NoError(t, b.publish(message)[0])
 	require.Equal(t, []string{"1"}, b.stored(stream))

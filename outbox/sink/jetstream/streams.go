@@ -209,7 +209,7 @@ func (s *Sink) ask(ctx context.Context, subject string, message *natsgo.Msg) (*t
 	return one, nil
 }
 
-// open reads a stream's configuration. It rejects a stream that would never confirm a message.
+// open reads a stream's configuration. It rejects a stream that would never confirm a message, or could store one twice.
 func (s *Sink) open(ctx context.Context, name string) (*taker, error) {
 	one := &taker{name: name}
 	stream, err := s.openStream(ctx, name)
@@ -227,7 +227,7 @@ func (s *Sink) open(ctx context.Context, name string) (*taker, error) {
 			return nil, fmt.Errorf("%w: stream %s has NoAck, so that it confirms nothing: turn that off", outbox.ErrTopicOutage, name)
 		}
 		if config.Duplicates == 0 {
-			s.warn("the stream has no duplicate window, as one with Sources if it is not set: what two relays send at once is stored twice", "stream", name)
+			return nil, fmt.Errorf("%w: stream %s has no duplicate window, so that it could store a message twice: set its Duplicates", outbox.ErrTopicOutage, name)
 		}
 		one.subjects, one.interest = config.Subjects, config.Retention == jetstream.InterestPolicy
 		if s.takers.first("rights to " + name) {
@@ -298,17 +298,12 @@ func (s *Sink) readersOf(ctx context.Context, name string) (all readers) {
 		}
 		return list.Err()
 	}, "API", name)
-	if errors.Is(all.err, natsgo.ErrPermissionViolation) {
-		s.warn("the relay can't see whether the stream has consumers: without one it confirms messages, and drops them", "stream", name, "error", all.err)
-	}
 	return all
 }
 
 // want returns an error if a stream would drop a subject's messages.
 func (r readers) want(one *taker, subject string) error {
 	switch {
-	case errors.Is(r.err, natsgo.ErrPermissionViolation): // it was logged
-		return nil
 	case r.err != nil:
 		return fmt.Errorf("%w: look for consumers of stream %s, which keeps only what one is there for: %w", outbox.ErrTopicOutage, one.name, r.err)
 	case slices.ContainsFunc(r.filters, func(filter string) bool { return matches(filter, subject) }),
