@@ -11,7 +11,6 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill"
@@ -69,9 +68,7 @@ type connection struct {
 	sink    *sink.Sink
 	// ownRoute means that a topic need not be an exchange.
 	ownRoute bool
-
-	warnedOfHeader atomic.Bool
-	queues         sync.Map // a *feedback.Queue for each name
+	queues   sync.Map // a *feedback.Queue for each name
 }
 
 // codesDown are those of a connection that is cut as it opens, or whose virtual host has not started.

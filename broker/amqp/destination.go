@@ -3,6 +3,7 @@ package amqp
 import (
 	"cmp"
 	"context"
+	"errors"
 	"strings"
 
 	rabbitmq "github.com/rabbitmq/amqp091-go"
@@ -22,16 +23,19 @@ func (c *connection) Destination(context.Context) destination.Broker {
 	}
 }
 
-// Refuse only warns of a header that the sink leaves out, since its message arrives; see [destination.Refusing].
+// Refuse rejects a header that the sink would leave out, unless the program's own route may read it; see [destination.Refusing].
 func (c *connection) Refuse(message store.Message) error {
+	if c.ownRoute || c.config.Sink.Properties != nil {
+		return nil
+	}
 	for name := range message.Headers {
 		switch strings.TrimSuffix(name, headers.Base64) {
 		case amqp.MetadataExchange, amqp.MetadataRoutingKey, amqp.MetadataRedelivered, amqp.MetadataMessageID, amqp.MetadataTimestamp:
 			// A handler has passed on what describes its own delivery. The next one gets new values.
 		case amqp.MetadataContentType, amqp.MetadataCorrelationID, amqp.MetadataType:
 		default:
-			if strings.HasPrefix(name, "amqp_") && !c.warnedOfHeader.Swap(true) {
-				c.logger.Warn("a message is published without a header whose name begins with amqp_", "topic", message.Topic, "next", "rename the header")
+			if strings.HasPrefix(name, "amqp_") {
+				return errors.New("Headers: a name that begins with amqp_ is not sent to RabbitMQ: rename that header")
 			}
 		}
 	}
