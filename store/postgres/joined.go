@@ -82,7 +82,6 @@ type joining struct {
 }
 
 func (j joining) HasReturned() bool              { return j.tx.isClosed() }
-func (j joining) WarnOfLock(ctx context.Context) { j.of.warnOfLock(ctx) }
 func (j joining) Savepoints() *joined.Savepoints { return j.tx.savepoints }
 
 func (j joining) Observed() (*joined.Watch, bool) {
@@ -112,10 +111,4 @@ func (s *handles) reportLate(ctx context.Context, claim dedup.ClaimID) {
 	s.warnings.Log(ctx, s.logger, slog.LevelError, "outlives", "a statement was refused, since its handler has returned",
 		"claim", claim.String(), "risk", "what it would have written is missing",
 		"next", "wait for your goroutines in the handler, or give them a context of their own")
-}
-
-// warnOfLock does not refuse: on a pool too, such a text is one transaction, which commits after the release.
-func (s *handles) warnOfLock(ctx context.Context) {
-	s.warnings.Log(ctx, s.logger, slog.LevelWarn, "lock", "one text or batch of a handler takes and releases an advisory lock, so that is free before COMMIT",
-		"risk", "the next holder reads the old rows", "next", "use pg_advisory_xact_lock")
 }

@@ -298,7 +298,6 @@ type pgxHandler struct {
 }
 
 func (h pgxHandler) HasReturned() bool              { return h.tx.isClosed() }
-func (h pgxHandler) WarnOfLock(ctx context.Context) { h.of.warnOfLock(ctx) }
 func (h pgxHandler) Savepoints() *joined.Savepoints { return &h.tx.savepoints }
 
 func (h pgxHandler) Observed() (*joined.Watch, bool) { return h.tx.observed.route(false) }

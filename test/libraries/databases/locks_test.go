@@ -214,13 +214,13 @@ func TestLocks_OneThatIsReleasedIsHeldUntilTheClaimEnds(t *testing.T) {
 	})
 }
 
-func TestLocks_OneTextThatTakesAndReleasesRunsAndIsLogged(t *testing.T) {
+func TestLocks_OneTextThatTakesAndReleasesIsRefused(t *testing.T) {
 	onEachDriver(t, func(t *testing.T, j *joined) {
-		require.NoError(t, j.handle(func(ctx context.Context) error {
-			return errorOf(j.db.ExecContext(ctx, `SELECT pg_advisory_lock(7); INSERT INTO invoices VALUES ('o1', 1); SELECT pg_advisory_unlock(7)`))
-		}))
-		j.has("o1")
-		require.Contains(t, j.log.String(), "use pg_advisory_xact_lock")
+		require.ErrorContains(t, j.handle(func(ctx context.Context) error {
+			_, _ = j.db.ExecContext(ctx, `SELECT pg_advisory_lock(7); INSERT INTO invoices VALUES ('o1', 1); SELECT pg_advisory_unlock(7)`)
+			return nil
+		}), "use pg_advisory_xact_lock")
+		j.has()
 	})
 }
 

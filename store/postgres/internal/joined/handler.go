@@ -31,8 +31,6 @@ type HandlerOn[T Execer] interface {
 	HasReturned() bool
 	// Observed returns no watch except in observe mode. There, statements run on the pool unless joins is true.
 	Observed() (watch *Watch, joins bool)
-	// WarnOfLock logs an advisory lock that can't be kept until COMMIT.
-	WarnOfLock(ctx context.Context)
 	// Savepoints are the same for all handlers of a batch.
 	Savepoints() *Savepoints
 }
@@ -48,6 +46,8 @@ var (
 	// ErrForeignTx is for a statement whose transaction is not that of its handler.
 	ErrForeignTx = errors.New("a statement has the handler's context, but its transaction began without it, and would commit apart; " +
 		"pass the context to BeginTx")
+	errEarlyUnlock = errors.New("a text that takes and releases an advisory lock was refused, since the next holder would read the old rows; " +
+		"use pg_advisory_xact_lock")
 	errByText = fmt.Errorf("a statement that begins or ends a transaction was refused; use BeginTx: %w", store.ErrManagedTx)
 )
 
@@ -138,7 +138,7 @@ func Refuse[T Execer](ctx context.Context, of HandlerOn[T], why error) error {
 func Run[T Execer](ctx context.Context, of HandlerOn[T], own *Savepoint, plain bool, query string, statement func(T) error) error {
 	does, again := sqltext.ReadLocking(query), false
 	if does.Unseen {
-		of.WarnOfLock(ctx)
+		return Refuse(ctx, of, errEarlyUnlock)
 	}
 	err := inTurn(ctx, of, own, func(tx T, all *Savepoints) error {
 		return all.run(ctx, tx, own, plain, query, func() (err error) {
