@@ -217,3 +217,28 @@ func TestDefer_WhatOneConsumerIgnoresDoesNotOvertakeInTheNext(t *testing.T) {
 		l.nextConsumerGetsInOrder("a1", "a2", "a3")
 	})
 }
+
+func TestRedriven_ACopyForASilentConsumerIsKeptAlthoughTheClaimsAreSwept(t *testing.T) {
+	eachLedger(t, func(t *testing.T, l *ledger) {
+		deliver := func(name string, msg *message.Message) {
+			l.config.Name = name
+			_, err := l.consumer().Middleware(l.handle)(msg)
+			require.NoError(t, err)
+		}
+		l.config.Retention = consumer.DefaultRetention
+		deliver("billing", message.NewMessage("b1", []byte("b1")))
+		time.Sleep(3 * time.Hour)
+		l.fail("a1", dedup.Permanent(errNoAccount))
+		deliver("former", message.NewMessage("a1", []byte("a1")))
+		time.Sleep(time.Hour)
+		deliver("billing", message.NewMessage("b2", []byte("b2")))
+		forget(t, l.store, false)
+		sent := redriveOnly(t, l.store, "former")
+		l.store.Advance(time.Minute)
+		deliver("billing", sent)
+		letters, err := l.store.Letters(t.Context(), "billing", 2)
+		require.NoError(t, err)
+		require.Len(t, letters, 1)
+		require.Contains(t, letters[0].Reason, "former, which has not come for it")
+	})
+}

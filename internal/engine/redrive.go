@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"time"
 
@@ -134,10 +133,6 @@ func (c *Core) fateOf(ctx context.Context, d *delivery, sent headers.Copy) (copy
 	case hasFollowed(own, former, sent):
 		return orphaned, nil
 	case sent.At.Sub(former.SeenAt) < 2*reportEvery:
-		return taken, nil
-	case own.Since.Before(sent.First) && own.Forgotten.After(sent.First):
-		c.LogFault(ctx, slog.LevelWarn, "a redriven copy is acked as that of another consumer, which is silent; this one's claims of that time are swept",
-			"addressee", sent.Consumer, "next", "nothing, unless this is that consumer's new name: then the message has not run")
 		return taken, nil
 	case mayStillCome:
 		return awaited, nil
