@@ -47,13 +47,14 @@ func AddJob[Tx any](s *Service[Tx], config jobs.Config, run func(ctx context.Con
 }
 
 // Webhook returns an endpoint that verifies a sender's requests, and publishes each of its events once to config.Topic.
-// A handler gets an event by the name that the sender gives its type. Serve it with [Service.Serve].
+// A handler gets an event by the name that the sender gives its type. Unless its type has a key, its key is the ID of the event.
+// Serve it with [Service.Serve].
 func (s *Service[Tx]) Webhook(config webhook.Config) http.Handler {
 	var endpoint http.Handler = http.HandlerFunc(misconfigured)
 	s.add(func() error {
 		config.Logger, config.Tracer = cmp.Or(config.Logger, s.config.Logger), cmp.Or(config.Tracer, s.config.Tracer)
 		config.OnEvent, config.OnAnswer = both(s.monitor.ofConsumer(config.Name), config.OnEvent), both(s.monitor.webhook, config.OnAnswer)
-		s.others = append(s.others, part{config.Name, "webhook"})
+		s.others, s.webhookTopics = append(s.others, part{config.Name, "webhook"}), append(s.webhookTopics, config.Topic)
 		st, can := s.db.store.(webhook.Store)
 		if !can {
 			return mistake.Within(fmt.Sprintf("webhook %q", config.Name), lack{errNoOutbox.what, "an event commits with its claim, so use a store that has one"})

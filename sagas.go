@@ -118,7 +118,7 @@ func Send[T, C, Tx any](s *Service[Tx], topic string, command func(data *T) C) s
 }
 
 // Request is [Send] for a command with a result, from which take copies what the saga needs. An answer whose result is missing or
-// does not fit becomes a dead letter, and the step times out.
+// does not fit becomes a dead letter, which holds the step's timeout until it is redriven or dropped.
 func Request[T, C, R, Tx any](s *Service[Tx], topic string, command func(data *T) C, take func(data *T, result R)) saga.Action[T] {
 	if take == nil {
 		return Send(s, topic, command)
@@ -143,7 +143,7 @@ func commandOf[T, C any](c *core, topic string, command func(*T) C, receive func
 		return scope{of: c}.encode(ctx, topic, command(data), nil)
 	}, receive)
 	facts := handle.Of(&made)
-	facts.Typed, facts.Topic = true, topic
+	facts.Topic = topic
 	return made
 }
 
@@ -289,29 +289,41 @@ func (c *core) fitEvents(w *wired) error {
 
 // sagaFacts is what a service must know about a definition.
 type sagaFacts struct {
-	name      string
-	retention time.Duration // zero for the default
-	// commands means that it sends some, and typed that one is from [Send] or [Request].
-	commands, typed bool
-	sources         []handle.Source
-	awaits          map[string]string // the consumer of each step that waits for an event
+	name       string
+	retention  time.Duration // zero for the default
+	commands   bool          // it sends some
+	sources    []handle.Source
+	awaits     map[string]string // the consumer of each step that waits for an event
+	version    int
+	performers []servicestate.Performer
 }
 
 func factsOf[T any](definition saga.Definition[T]) sagaFacts {
 	all, actions := sagaFacts{name: definition.Name, retention: definition.Retention, awaits: make(map[string]string)}, []saga.Action[T]{definition.RolledBack}
+	all.version = max(definition.Version, 1)
+	all.notePerformer("compensation rolled-back", handle.Of(&definition.RolledBack).Performer)
 	for _, step := range definition.Steps {
 		actions = append(actions, step.Do, step.Compensate)
+		all.notePerformer("step "+step.Name, handle.Of(&step.Do).Performer)
+		all.notePerformer("compensation "+step.Name, handle.Of(&step.Compensate).Performer)
 		if event := handle.Of(&step.Do).Event; event != nil {
 			all.awaits[step.Name] = event.Source.Consumer
 		}
 	}
 	for _, action := range actions {
 		facts := handle.Of(&action)
-		if all.commands, all.typed = all.commands || facts.Commands, all.typed || facts.Typed; facts.Event != nil {
+		if all.commands = all.commands || facts.Commands; facts.Event != nil {
 			all.sources = append(all.sources, facts.Event.Source)
 		}
 	}
 	return all
+}
+
+// notePerformer adds the performer of an action, if that is a leased consumer.
+func (f *sagaFacts) notePerformer(action string, by any) {
+	if leased, is := by.(*consumer.Leased); is {
+		f.performers = append(f.performers, servicestate.Performer{Saga: f.name, Version: f.version, Action: action, Name: engine.CoreOf(leased).Name()})
+	}
 }
 
 // answerTopic returns the topic that the service's commands name, or "".
@@ -337,19 +349,9 @@ func (c *core) checkSagas() error {
 	}
 	_, wrong := c.newRunner()
 	for _, one := range c.sagaFacts {
-		if one.typed && c.answerTopic() == "" {
+		if one.commands && c.answerTopic() == "" {
 			wrong = errors.Join(wrong, fmt.Errorf("saga %q: it sends commands, and can get no answers: %s", one.name, answerAdvice))
 		}
 	}
 	return wrong
-}
-
-// warnOfNoAnswers is for sagas with saga.Command. A released program may take their answers elsewhere without saying so.
-func (c *core) warnOfNoAnswers(ctx context.Context) {
-	for _, one := range c.sagaFacts {
-		if one.commands && c.answerTopic() == "" {
-			c.config.Logger.WarnContext(ctx, "saga sends commands, and this service takes no answers", "saga", one.name,
-				"risk", "each instance times out, and is parked", "next", answerAdvice)
-		}
-	}
 }

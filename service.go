@@ -95,22 +95,23 @@ type core struct {
 	running atomic.Pointer[run] // nil until it has started
 	firsts  chan struct{}       // has a value if a consumer has had the first message of a type
 
-	mu        sync.Mutex // guards the rest until started is set; after that it does not change
-	started   bool
-	onDemand  bool // it is a function, and Run is not called
-	unusable  bool // the database's configuration is wrong
-	wrong     []error
-	consumers []*subscriber
-	edits     []edit
-	hooks     *hooks   // nil without processors of package cqrs, whose consumers are not known in advance
-	performs  []string // the names of performers
-	others    []part
-	sagas     []saga.Runnable
-	sagaFacts []sagaFacts // one for each of sagas
-	wrongSaga bool        // one is missing from sagas
-	runner    func() (*saga.Runner, error)
-	servers   []server
-	workers   []func(context.Context) error
+	mu            sync.Mutex // guards the rest until started is set; after that it does not change
+	started       bool
+	onDemand      bool // it is a function, and Run is not called
+	unusable      bool // the database's configuration is wrong
+	wrong         []error
+	consumers     []*subscriber
+	edits         []edit
+	hooks         *hooks   // nil without processors of package cqrs, whose consumers are not known in advance
+	performs      []string // the names of performers
+	webhookTopics []string
+	others        []part
+	sagas         []saga.Runnable
+	sagaFacts     []sagaFacts // one for each of sagas
+	wrongSaga     bool        // one is missing from sagas
+	runner        func() (*saga.Runner, error)
+	servers       []server
+	workers       []func(context.Context) error
 }
 
 // New returns a service on db. It connects to nothing yet.

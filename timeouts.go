@@ -58,7 +58,7 @@ func (r *run) holdsFor(ctx context.Context, w *wired, wait handle.Wait) (held, k
 		r.contracts.Hold(ctx, w.name, wait, "")
 	case w.hasDeferredFor(ctx, wait): // in this order, since a message is deferred before its ack
 		r.contracts.Hold(ctx, w.name, wait, servicestate.InDeferral)
-	case w.takes() == events && r.hasLetterFor(ctx, w, wait):
+	case r.hasLetterFor(ctx, w, wait):
 		r.contracts.Hold(ctx, w.name, wait, servicestate.InLetter)
 	default:
 		return false, known
@@ -77,7 +77,7 @@ func (w *wired) hasDeferredFor(ctx context.Context, wait handle.Wait) bool {
 // redriveWithin is how long a redriven event may take to its handler.
 const redriveWithin = 30 * time.Second
 
-// hasLetterFor reports whether the event of an instance may be a dead letter, or has just been one. One that can't be read may be of any instance.
+// hasLetterFor reports whether the event or answer of an instance may be a dead letter, or has just been one. One that can't be read may be of any instance.
 func (r *run) hasLetterFor(ctx context.Context, w *wired, wait handle.Wait) bool {
 	const page = 100
 	st, which := r.db.roles, store.LetterQuery{Consumer: w.name}

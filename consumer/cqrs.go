@@ -76,17 +76,13 @@ func (h typedHandlers) handle(at *routercheck.Place, told dispatch, msg *message
 	return err
 }
 
-// warnOfProcessor warns once if the handler inside Middleware has turned out to be a processor. given is the context
+// noteProcessor remembers that the handler inside Middleware has turned out to be a processor. given is the context
 // that the handler got. A processor leaves a trace in the context only if it has dispatched the message; one that
 // ignores a message looks like any handler that has succeeded.
-func (c *core) warnOfProcessor(given context.Context, msg *message.Message) {
-	if msg.Context() == given || cqrs.OriginalMessageFromCtx(msg.Context()) != msg || cqrs.OriginalMessageFromCtx(given) == msg ||
-		c.aroundProcessor.Swap(true) {
-		return
+func (c *core) noteProcessor(given context.Context, msg *message.Message) {
+	if msg.Context() != given && cqrs.OriginalMessageFromCtx(msg.Context()) == msg && cqrs.OriginalMessageFromCtx(given) != msg {
+		c.aroundProcessor.Store(true)
 	}
-	c.config.Logger.WarnContext(given, "Middleware is around a processor of package cqrs", "consumer", c.config.Name,
-		"risk", "a message that the processor ignores takes its key, and a later one with that key is not handled",
-		"next", "set the processor's OnHandle to HandleEvent, HandleGroupEvent or HandleCommand instead")
 }
 
 // secondHandlerError refuses the second handler that a group has for one event. Handlers of a group have no names,

@@ -254,7 +254,6 @@ func TestCQRS_MiddlewareAroundAProcessorLosesNothingAndNamesTheHooks(t *testing.
 			require.Len(t, letters, 1, name)
 			require.Equal(t, "paid", letters[0].Metadata["name"])
 			require.Contains(t, letters[0].Reason, "set OnHandle to HandleEvent")
-			require.Contains(t, s.logged(), "Middleware is around a processor of package cqrs")
 		}
 	})
 }
@@ -324,10 +323,10 @@ func TestCQRS_AGroupSaysThatATypeMayHaveBeenRenamed(t *testing.T) {
 	})
 }
 
-func TestCQRS_MiddlewareSaysThatANamelessDuplicateMayBeOfAnotherType(t *testing.T) {
+func TestCQRS_MiddlewareKeepsANamelessDuplicateThatMayBeOfAnotherType(t *testing.T) {
 	t.Parallel()
 	for _, leased := range []bool{false, true} {
-		s := &typedShop{shop: openShop(t), leased: leased, blind: true}
+		s := &typedShop{shop: openShop(t), leased: leased}
 		stop := s.run(func(router *message.Router) {
 			router.AddMiddleware(s.process("shop").Middleware)
 			s.events(router, nil, cqrs.NewEventHandler("h", s.onPaid))
@@ -339,7 +338,10 @@ func TestCQRS_MiddlewareSaysThatANamelessDuplicateMayBeOfAnotherType(t *testing.
 			require.True(t, s.deliver("h", msg))
 		}
 		stop()
-		require.Contains(t, s.logged(), "message is acked as a duplicate")
+		letters, err := s.store().Letters(t.Context(), "shop", 2)
+		require.NoError(t, err)
+		require.Len(t, letters, 1)
+		require.Contains(t, letters[0].Reason, "set OnHandle instead of adding Middleware")
 	}
 }
 
@@ -367,6 +369,7 @@ func TestCQRS_WhatAGroupDerivesDoesNotDependOnTheOrderOfTypes(t *testing.T) {
 	for _, leased := range []bool{false, true} {
 		derived := func(events ...any) (ids []string) {
 			s := &typedShop{shop: openShop(t), leased: leased}
+			s.exec(`UPDATE outbox_origin SET id = md5('the same database')::uuid`)
 			send := func(ctx context.Context, topic string) error {
 				write := func(ctx context.Context) error { return s.store().Append(ctx, store.Message{Topic: topic}) }
 				if leased {

@@ -20,6 +20,15 @@ type faultyRecords struct {
 	lost   bool // a call does its work before its fault: the answer is lost
 	// before is told each call before it is made.
 	before func(method string)
+	// overlaps lets the calls for one entity overlap, as a process of v0.7.0 does.
+	overlaps bool
+}
+
+func (f *faultyRecords) SwapCaller(ctx context.Context, claim store.Claim, former, next string) (string, store.Turn, error) {
+	if f.overlaps {
+		return next, store.Turn{}, nil
+	}
+	return f.Store.SwapCaller(ctx, claim, former, next)
 }
 
 // errHangs is the fault of a store that does not answer.

@@ -137,7 +137,7 @@ func (in *incoming) runGuarded(ctx context.Context, handler message.HandlerFunc)
 	ctx = context.WithValue(ctx, witnessKey{}, &seen)
 	msg.SetContext(ctx)
 	produced, err := handler(msg)
-	c.warnOfProcessor(ctx, msg)
+	c.noteProcessor(ctx, msg)
 	returned = true
 	switch {
 	case err != nil && !c.observes() && bell.Closed(msg.Acked()): // it won't be redelivered

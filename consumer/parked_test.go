@@ -55,6 +55,7 @@ func TestLeased_IsNotBookedIfALaterVersionEndsDuringItsCall(t *testing.T) {
 			return "account", int64(msg.Metadata.Get("order_id")[0]), nil
 		}
 	})
+	b.store.overlaps = true
 	b.acked("1", func(msg *message.Message) ([]*message.Message, error) {
 		b.acked("2", b.charge)
 		return nil, consumer.Settle(msg.Context(), func(context.Context) error { t.Error("it is booked"); return nil })

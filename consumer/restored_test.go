@@ -110,10 +110,10 @@ func TestRestore_FindingNothingDoesNotCountIfTheProviderKnowsTheKey(t *testing.T
 	t.Parallel()
 	b := setupLeased(t, func(config *consumer.LeasedConfig) { config.Recovery = consumer.Reconcile(findsNothing) })
 	_, err := b.Do(t.Context(), consumer.Request{Key: dedup.Key{Scope: dedup.Global, ID: "1"}}, func(ctx context.Context) (store.Answer, error) {
-		require.NoError(t, call(ctx, provider.Mismatch))
+		require.ErrorContains(t, call(ctx, provider.Mismatch), "knew the key")
 		return store.Answer{}, io.EOF
 	})
-	require.ErrorIs(t, err, io.EOF)
+	require.ErrorIs(t, err, consumer.ErrUnresolved)
 	require.ErrorIs(t, b.request("1", nil), consumer.ErrUnresolved)
 }
 

@@ -50,7 +50,7 @@ func TestUp_DiscardsSamplesOfContentAndRewritesNoTable(t *testing.T) {
 	require.ErrorContains(t, err, "idempotency_store_key_fits")
 
 	// A new column is one of these, or gets no statistics and is searched by an erasure.
-	harmless := strings.Fields(`broker class command currency done event failure_class fingerprint known mark name namespace parameters part
+	harmless := strings.Fields(`broker caller class command currency done event failure_class fingerprint known mark name namespace parameters part
 		place provider response_digest response_omitted rules status step terms verb`)
 	require.Subset(t, harmless, texts(t, conn, `
 SELECT DISTINCT attname::text FROM pg_attribute JOIN pg_class ON pg_class.oid = attrelid

@@ -287,7 +287,7 @@ func (w *worker) settle(ctx context.Context, due []store.Parked, results []error
 		if !is {
 			continue
 		}
-		o := store.Outcome{Number: one.Number, Attempts: one.Attempts, Error: f.err.Error()}
+		o := store.Outcome{Number: one.Number, Attempts: one.Attempts, Error: w.storedText(f.err)}
 		if f.own {
 			o.Attempts++
 			o.Wait, o.Dead, o.Released = w.session.verdict(o.Attempts, f)

@@ -12,6 +12,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/rounds"
+	"github.com/oncebox/oncebox/internal/stored/errortext"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -244,9 +245,14 @@ func (s *session) note(ctx context.Context, bucket int, probe bool, batch sorted
 	}
 }
 
+// storedText returns the text of a sink's error, which may quote the message.
+func (w *worker) storedText(err error) string {
+	return errortext.Sealed(w.session.roles.Bounds().Encryption, err.Error(), false)
+}
+
 // park converts a failure to a parked message, and blocks its key.
 func (w *worker) park(f failure) store.Parked {
-	parked := store.Parked{Outgoing: f.message, Error: f.err.Error()}
+	parked := store.Parked{Outgoing: f.message, Error: w.storedText(f.err)}
 	if f.own {
 		parked.Attempts = 1
 		parked.Wait, parked.Dead, parked.Released = w.session.verdict(1, f)

@@ -64,7 +64,9 @@ type Performer interface {
 // The consumer must store answers, because they hold the data that run changes. An answer from a reconciler must be
 // JSON too: its fields are merged into the saga's data, and other fields are left unchanged.
 func Leased[T any](by Performer, run func(ctx context.Context, data *T) error) Action[T] {
-	return Action[T]{kind: leased, by: by, run: run}
+	made := Action[T]{kind: leased, by: by, run: run}
+	handle.Of(&made).Performer = by
+	return made
 }
 
 // Command returns an action that another service performs. The message that send returns gets headers that identify

@@ -137,7 +137,7 @@ func TestAdvance_WhatPeopleDecideIsGoneOnWithAtOnce(t *testing.T) {
 		if !byOperator(one.what) {
 			continue
 		}
-		change, err := (&definition{version: 1, plan: checkout}).changeBy(outcome{what: one.what}, store.Saga{SagaState: one.from})
+		change, err := (&definition{version: 1, plan: checkout}).changeBy(outcome{what: one.what}, store.Saga{SagaState: one.from}, nil)
 		require.NoError(t, err)
 		require.Zero(t, change.Timer, "%s at %+v", one.what, one.from)
 		decided++

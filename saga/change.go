@@ -8,6 +8,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/stored/errortext"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -25,7 +26,7 @@ func (o *Operator) apply(ctx context.Context, id dedup.ClaimID, decide func(ctx 
 			out, err = decide(ctx, d, current)
 		}
 		if err == nil {
-			change, err = d.changeBy(out, current)
+			change, err = d.changeBy(out, current, o.keys)
 		}
 		if change.Timer == (store.SagaTimer{}) {
 			change.Timer.Set = true
@@ -40,7 +41,7 @@ func (o *Operator) apply(ctx context.Context, id dedup.ClaimID, decide func(ctx 
 
 // changeBy returns the change that an outcome makes to an instance. Its timer is zero if the instance can continue
 // immediately.
-func (d *definition) changeBy(out outcome, current store.Saga) (store.SagaChange, error) {
+func (d *definition) changeBy(out outcome, current store.Saga, keys store.AEAD) (store.SagaChange, error) {
 	next, err := d.plan.after(current.SagaState, out)
 	if err != nil {
 		return store.SagaChange{}, err
@@ -50,7 +51,7 @@ func (d *definition) changeBy(out outcome, current store.Saga) (store.SagaChange
 		change.Data = out.data
 	}
 	if change.Reason = out.note; out.err != nil {
-		change.Reason = out.err.Error()
+		change.Reason = errortext.Sealed(keys, out.err.Error(), false)
 	} else if out.what == overdue && next.Status.Parked() {
 		change.Reason = unanswered
 	}

@@ -2,12 +2,16 @@ package saga
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
-	"reflect"
+	"maps"
+	"slices"
 	"unicode/utf8"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/stored/roundtrip"
 )
 
 // errData says that data can't be read or written. No retry can help, but another version of the
@@ -21,7 +25,7 @@ func edit[T any](data []byte, maxBytes int, f func(typed *T) error) ([]byte, err
 	if err := decode(data, &typed); err != nil {
 		return nil, err
 	}
-	before, incomplete := encode(typed, math.MaxInt) // a field may have to be set by this step
+	before, incomplete := json.Marshal(typed) // a field may have to be set by this step
 	if err := f(&typed); err != nil {
 		return nil, err
 	}
@@ -41,16 +45,14 @@ func decode(data []byte, into any) error {
 	return nil
 }
 
-func encode(typed any, maxBytes int) ([]byte, error) {
+// encode refuses data that would not come back as it is.
+func encode[T any](typed T, maxBytes int) ([]byte, error) {
 	data, err := json.Marshal(typed)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %T can't be encoded: %T", errData, typed, err)
 	}
-	// Package json replaces invalid UTF-8 with U+FFFD. A MarshalJSON may have escaped it.
-	if bytes.Contains(data, []byte(`\ufffd`)) || bytes.ContainsRune(data, utf8.RuneError) {
-		if place, is := notText(reflect.ValueOf(typed)); is {
-			return nil, fmt.Errorf("%w: %T%s is not valid UTF-8, and would not come back as it is: make it a []byte", errData, typed, place)
-		}
+	if err := roundtrip.Check(typed, data); err != nil {
+		return nil, fmt.Errorf("%w: %w", errData, err)
 	}
 	return fit(data, maxBytes)
 }
@@ -66,34 +68,33 @@ func fit(data []byte, maxBytes int) ([]byte, error) {
 	return data, nil
 }
 
-// notText finds a string that is not valid UTF-8, and where it is.
-func notText(v reflect.Value) (place string, is bool) {
-	switch v.Kind() {
-	case reflect.String:
-		return "", !utf8.ValidString(v.String())
-	case reflect.Pointer, reflect.Interface:
-		return notText(v.Elem()) // Elem of nil is the zero Value
-	case reflect.Struct:
-		for i := range v.NumField() {
-			if place, is := notText(v.Field(i)); is {
-				return "." + v.Type().Field(i).Name + place, true
-			}
-		}
-	case reflect.Slice, reflect.Array:
-		for i := range v.Len() {
-			if place, is := notText(v.Index(i)); is {
-				return "[]" + place, true
-			}
-		}
-	case reflect.Map:
-		for _, name := range v.MapKeys() {
-			if _, is := notText(name); is {
-				return " has a key that", true
-			}
-			if place, is := notText(v.MapIndex(name)); is {
-				return "[]" + place, true
-			}
-		}
+// digestOf returns the default fingerprint of a start. It leaves out the members that are zero, so that a new field changes nothing.
+//
+// Invariant: instances store the result, so its form never changes.
+func digestOf(data []byte) (dedup.Fingerprint, error) {
+	var document any
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.UseNumber()
+	if err := decoder.Decode(&document); err != nil {
+		return dedup.Fingerprint{}, fmt.Errorf("%w: %T", errData, err)
 	}
-	return "", false
+	pruneZeros(document)
+	sorted, _ := json.Marshal(document) // it was decoded
+	sum := sha256.Sum256(sorted)
+	return dedup.Schema{Action: "oncebox saga data", Fields: []dedup.Field{{Name: "sha256"}}}.Fingerprint(map[string]dedup.Value{"sha256": dedup.Bytes(sum[:])})
+}
+
+// pruneZeros deletes the members of objects that are zero, and reports whether the value is zero itself.
+func pruneZeros(value any) (isZero bool) {
+	switch value := value.(type) {
+	case map[string]any:
+		maps.DeleteFunc(value, func(_ string, member any) bool { return pruneZeros(member) })
+		return len(value) == 0
+	case []any:
+		for _, element := range value {
+			pruneZeros(element)
+		}
+		return len(value) == 0
+	}
+	return slices.Contains([]any{nil, false, "", json.Number("0"), "0001-01-01T00:00:00Z"}, value)
 }

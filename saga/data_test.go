@@ -139,11 +139,11 @@ func TestData_TextThatWouldNotComeBackIsRefused(t *testing.T) {
 	}}})
 	require.NoError(t, err)
 	for place, data := range map[string]parcel{
-		"parcel.Note":           {Note: street},
-		"parcel.Lines[].Item":   {Lines: []parcelLine{{}, {Item: street}}},
-		"parcel.Sent[]":         {Sent: map[string]any{"to": street}},
-		"parcel.Sent has a key": {Sent: map[string]any{street: 1}},
-		"parcel.Price":          {Price: &[]string{street}[0]},
+		"parcel.Note":         {Note: street},
+		"parcel.Lines[].Item": {Lines: []parcelLine{{}, {Item: street}}},
+		"parcel.Sent[]":       {Sent: map[string]any{"to": street}},
+		"parcel.Sent would":   {Sent: map[string]any{street: 1}},
+		"parcel.Price":        {Price: &[]string{street}[0]},
 	} {
 		_, err := shipping.Start(t.Context(), key("refused"), data)
 		require.ErrorContains(t, err, place)

@@ -25,8 +25,8 @@ const (
 // JSON, in clear unless the store encrypts, so it should hold references instead of secrets.
 //
 // Values that a step does not touch are preserved exactly, including large numbers and fields that T lacks. Read large
-// numbers as int64 or json.Number, because float64 rounds them. Invalid UTF-8 is refused, so use []byte for binary
-// data.
+// numbers as int64 or json.Number, because float64 rounds them. What would not come back from JSON as it is, such as
+// an unexported field, an error or invalid UTF-8, is refused. Tag a field `json:"-"` if later steps don't need it.
 type Definition[T any] struct {
 	// Name is the saga's stable name, at most 128 bytes. It is part of each instance's identity.
 	// Required.
@@ -53,7 +53,7 @@ type Definition[T any] struct {
 	// It applies to instances that start afterwards. Defaults to false; other sagas have lasting keys anyway.
 	LastingKeys bool
 	// Fingerprint names the fields of the data, by JSON path, that must be equal when Start is repeated with the same
-	// key. Its Action defaults to Name. Without fields, a second Start joins the first even if its data differs.
+	// key. Its Action defaults to Name. Defaults to all of the data, so list the fields if the data has the present time or a random ID.
 	Fingerprint dedup.Schema
 	// MaxDataBytes bounds the data in JSON, up to 64 MiB. Start refuses more, and a step that makes more parks the
 	// instance. Each step reads and writes all of the data. The consumer of a [Leased] action needs an Answers.MaxBytes

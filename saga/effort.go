@@ -169,7 +169,7 @@ func (e *effort) commit(ctx context.Context, lock store.SagaLock, decide func(ct
 		if out, err = decide(ctx, current); err != nil {
 			return change, err
 		}
-		change, err = e.changeBy(out, current)
+		change, err = e.changeBy(out, current, e.keys)
 		on = err == nil && !change.State.Status.Ended() && change.Timer == store.SagaTimer{}
 		switch {
 		case on && time.Since(e.since) > e.config.Lease/2:

@@ -13,6 +13,7 @@ import (
 // Operator applies manual decisions to instances. Use the store's ListSagas to find parked instances, and SagaLog for
 // their history. It needs no running [Runner]: the instance continues when one runs.
 type Operator struct {
+	keys   store.AEAD // for the errors of steps, which only a runner has
 	sagas  store.Sagas
 	timers store.SagaTimers // nil if the store lacks the role
 	// by finds the definition by which an instance is changed. It may read in the change's transaction.

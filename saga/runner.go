@@ -67,7 +67,7 @@ func NewRunner(st Store, config RunnerConfig, sagas ...Runnable) (*Runner, error
 	for name, all := range known {
 		r.pasts[name], r.newest[name] = new(past), all.newest().version
 	}
-	r.Operator = Operator{sagas: st, timers: found.SagaTimers, told: r.tell, by: func(_ context.Context, current store.Saga) (*definition, error) {
+	r.Operator = Operator{sagas: st, timers: found.SagaTimers, keys: found.Bounds().Encryption, told: r.tell, by: func(_ context.Context, current store.Saga) (*definition, error) {
 		return known.of(current)
 	}}
 	return r, nil

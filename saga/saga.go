@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
@@ -11,6 +12,9 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/rebuild"
+	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/stored/errortext"
+	"github.com/oncebox/oncebox/internal/stored/roundtrip"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -27,6 +31,7 @@ type Saga[T any] struct {
 	definition
 	store       Store
 	fingerprint dedup.Schema
+	keys        store.AEAD
 }
 
 // New returns a saga on st. The error names every invalid field of d, including missing compensations.
@@ -35,10 +40,10 @@ func New[T any](st Store, d Definition[T]) (*Saga[T], error) {
 		return nil, errors.New("new saga: store: missing")
 	}
 	d = d.withDefaults()
-	if err := errors.Join(d.validate(), d.keeps(st)); err != nil {
+	if err := errors.Join(d.validate(), d.keeps(st), roundtrip.CheckType(reflect.TypeFor[T]())); err != nil {
 		return nil, fmt.Errorf("new saga: %w", err)
 	}
-	return &Saga[T]{definition: d.untyped(), store: st, fingerprint: d.Fingerprint}, nil
+	return &Saga[T]{definition: d.untyped(), store: st, fingerprint: d.Fingerprint, keys: roles.Of(st).Bounds().Encryption}, nil
 }
 
 // Instance is one run of a saga.
@@ -56,7 +61,7 @@ type Instance[T any] struct {
 	Joined bool
 }
 
-// ErrKeyReused is returned when a key has already started the saga with different data. It is [dedup.ErrKeyReused].
+// ErrKeyReused is returned when a key has already started the saga with different data. It is [dedup.ErrKeyReused], marked as permanent.
 var ErrKeyReused = dedup.ErrKeyReused
 
 // Start starts an instance with data, under a key that identifies the intent. If the key already has an instance,
@@ -91,7 +96,11 @@ func (s *Saga[T]) start(ctx context.Context, key dedup.Key, data T) (none Instan
 	if opening.Data, err = encode(data, s.maxBytes); err != nil {
 		return none, err
 	}
-	if len(s.fingerprint.Fields) > 0 {
+	whole, err := digestOf(opening.Data)
+	if err != nil {
+		return none, err
+	}
+	if opening.Fingerprint = whole; len(s.fingerprint.Fields) > 0 {
 		if opening.Fingerprint, err = s.fingerprint.FromJSON(opening.Data); err != nil {
 			return none, fmt.Errorf("fingerprint: %w", err)
 		}
@@ -105,10 +114,10 @@ func (s *Saga[T]) start(ctx context.Context, key dedup.Key, data T) (none Instan
 		return none, err
 	case found == nil:
 		return Instance[T]{ID: opening.ID, Status: opening.State.Status, Step: opening.State.Step, Data: data}, nil
-	case found.Fingerprint.Declared() && opening.Fingerprint.Declared() && !found.Fingerprint.Equal(opening.Fingerprint):
-		return none, ErrKeyReused
+	case found.Fingerprint.Declared() && !found.Fingerprint.Equal(opening.Fingerprint) && !found.Fingerprint.Equal(whole):
+		return none, dedup.Permanent(ErrKeyReused)
 	}
-	instance, err := typed[T](*found)
+	instance, err := s.typed(*found)
 	instance.Joined = true
 	return instance, err
 }
@@ -124,8 +133,8 @@ func (d *definition) identify(key dedup.Key) (dedup.ClaimID, dedup.Key, error) {
 	return id, key, err
 }
 
-func typed[T any](found store.Saga) (Instance[T], error) {
-	instance := Instance[T]{ID: found.ID, Status: found.Status, Step: found.Step, Reason: found.Reason}
+func (s *Saga[T]) typed(found store.Saga) (Instance[T], error) {
+	instance := Instance[T]{ID: found.ID, Status: found.Status, Step: found.Step, Reason: errortext.Opened(s.keys, found.Reason)}
 	if found.Unreadable != nil {
 		return instance, dedup.NotNow(found.Unreadable)
 	}
@@ -138,7 +147,7 @@ func (s *Saga[T]) Find(ctx context.Context, key dedup.Key) (Instance[T], error) 
 	if err != nil {
 		return Instance[T]{}, err
 	}
-	return typed[T](found)
+	return s.typed(found)
 }
 
 func (s *Saga[T]) stored(ctx context.Context, key dedup.Key) (found store.Saga, err error) {
@@ -166,10 +175,10 @@ func (s *Saga[T]) Wait(ctx context.Context, key dedup.Key) (Instance[T], error) 
 		case err != nil:
 			return Instance[T]{}, err
 		case found.Status.Ended() || found.Status.Parked():
-			return typed[T](found)
+			return s.typed(found)
 		}
 		if !deadline.Sleep(ctx, pause.NextBackOff()) {
-			instance, _ := typed[T](found)
+			instance, _ := s.typed(found)
 			return instance, fmt.Errorf("wait for saga %s: %w", s.name, ctx.Err())
 		}
 	}

@@ -133,7 +133,7 @@ func (s *Shards) once(ctx context.Context, database Database) (err error) {
 	}()
 	ctx, cancel := context.WithCancel(ctx) // stops what the program leaves running
 	defer cancel()
-	ctx = context.WithValue(context.WithValue(ctx, namespacesKey{}, s.namespaces), namespace.Shard{}, database.Name)
+	ctx = context.WithValue(ctx, namespacesKey{}, s.namespaces)
 	defer namespace.Announce(database.Address, database.offer(ctx))()
 	if err := s.config.Run(ctx, database); err != nil {
 		return err

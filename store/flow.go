@@ -31,11 +31,15 @@ type Turns interface {
 //
 // A unit that takes a claim with an Entity waits for other units that have taken one with that entity, and raises the
 // version when it commits the claim. In a batch, the earlier claims that were taken count as applied. On the leased
-// path nothing waits for a call: [Records.Take] compares, and an [Ending] raises if its effect has or may have happened.
+// path the store waits for no call: [Records.Take] compares, and an [Ending] raises if its effect has or may have happened.
 // A success with a write compares again, in turn with the others of its entity; see [ErrStale].
 type Versioned interface {
 	// AppliedVersion returns the highest version applied to an entity, and whether there is one.
 	AppliedVersion(ctx context.Context, entity [16]byte) (version int64, has bool, err error)
+
+	// SwapCaller makes next the caller of the claim's entity, if that has none or has former. It returns the caller that the entity
+	// then has, and whether the claim is stale. A caller is a short text of ASCII, which names the lease that may call a provider.
+	SwapCaller(ctx context.Context, claim Claim, former, next string) (caller string, turn Turn, err error)
 }
 
 // ErrStale is the error of [Records.SettleRecord] for a success with a write, if a higher version of its entity was applied

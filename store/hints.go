@@ -139,4 +139,6 @@ type Bounds struct {
 	Isolation sql.IsolationLevel
 	// SelfExpiring means that the server deletes each claim after the retention with which it was taken, and no sweeper can spare it.
 	SelfExpiring bool
+	// Encryption has the keys of a store that encrypts. The texts of errors are sealed with them before the store gets those.
+	Encryption AEAD
 }

@@ -2,11 +2,14 @@ package main
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/consumer/sealed"
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/stored/errortext"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 )
@@ -49,6 +52,44 @@ func TestEncryption_OnlyCommandsThatNeedTheContentAskForTheKeyset(t *testing.T) 
 	require.NotContains(t, stored, "secret", "what was encrypted stays so")
 }
 
+func TestKeyset_RotateKeepsTheKeyOfRunningProcessesAndOfStoredAnswers(t *testing.T) {
+	b := setup(t)
+	t.Setenv(sealed.DefaultVariable, b.encrypt())
+	_, said := b.do(1, "keyset", "rotate", "--keep", "0")
+	require.Contains(t, said, "running processes encrypt with")
+
+	require.NoError(t, b.SettleRecord(t.Context(), b.own("1", time.Hour), store.Ending{Answer: store.Answer{Body: []byte("paid")}}, nil))
+	rotated, _ := b.do(0, "keyset", "rotate", "--keep", "1")
+	t.Setenv(sealed.DefaultVariable, strings.TrimSpace(rotated))
+	_, said = b.do(1, "keyset", "rotate", "--keep", "1")
+	require.Contains(t, said, "(stored answers: 1)")
+}
+
+func TestShow_MasksAnErrorUnlessItsFlagAsksForIt(t *testing.T) {
+	b := setup(t)
+	keyset := b.encrypt()
+	t.Setenv(sealed.DefaultVariable, keyset)
+	keys, err := sealed.Parse(keyset)
+	require.NoError(t, err)
+	const address = "ann@example.com"
+	for _, keys := range []store.AEAD{nil, keys} {
+		reason := errortext.Sealed(keys, "no account for "+address, false)
+		require.NoError(t, b.Quarantine(t.Context(), store.DeadLetter{Consumer: billing, Class: dedup.ClassPermanent, Reason: reason, Payload: []byte(reason)}))
+	}
+	letters, err := b.Letters(t.Context(), billing.Name, 10)
+	require.NoError(t, err)
+	require.Len(t, letters, 2)
+	for _, letter := range letters {
+		for _, command := range [][]string{{"show", letter.ID.String()}, {"show", letter.ID.String(), "--json"}, {"list", "--reasons"}} {
+			out, _ := b.do(0, append([]string{"dead"}, command...)...)
+			require.Contains(t, out, "no account for #")
+			require.NotContains(t, out, address)
+		}
+		out, _ := b.do(0, "dead", "show", letter.ID.String(), "--payload")
+		require.Regexp(t, "reason +no account for "+address, out)
+	}
+}
+
 func TestKeyset_RotateKeepsAKeyThatIsStillNeeded(t *testing.T) {
 	b := setup(t)
 	t.Setenv(sealed.DefaultVariable, b.encrypt())
@@ -72,9 +113,8 @@ func TestKeyset_RotateKeepsAKeyThatIsStillNeeded(t *testing.T) {
 
 	t.Setenv("PGOPTIONS", "")
 	t.Setenv(cli.DSNVariable, "")
-	_, said = b.do(0, "keyset", "rotate", "--keep", "0")
-	require.Contains(t, said, "not checked")
-	require.Contains(t, said, "stop them all before you deploy this")
+	_, said = b.do(1, "keyset", "rotate", "--keep", "1")
+	require.Contains(t, said, "can't check")
 	t.Setenv(cli.DatabasesVariable, "eu="+b.db.DSN)
 	_, said = b.do(1, "keyset", "rotate", "--keep", "0")
 	require.Contains(t, said, "(unpublished messages: 1)")

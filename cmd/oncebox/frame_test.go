@@ -108,7 +108,7 @@ func TestSession_TablesMustBeUpToDate(t *testing.T) {
 	_, err = b.db.Pool.Exec(t.Context(), `CREATE TABLE `+version+` AS SELECT 4 AS version`)
 	require.NoError(t, err)
 	_, errOut := b.do(cli.StatusFailed, "stuck")
-	require.Contains(t, errOut, "at migration 4 of 14; run `oncebox migrate up --schema "+b.db.Schema+"`")
+	require.Contains(t, errOut, "at migration 4 of 15; run `oncebox migrate up --schema "+b.db.Schema+"`")
 	status, _, errOut := execute(t, "", "stuck", "--schema", "no_such")
 	require.Equal(t, cli.StatusFailed, status)
 	require.Contains(t, errOut, "name that of your services with --schema")

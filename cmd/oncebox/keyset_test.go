@@ -33,7 +33,7 @@ func TestKeyset_RotateOpensWhatNewHasSealed(t *testing.T) {
 	require.NoError(t, err, "processes that were not restarted yet have the key")
 
 	t.Setenv("OTHER_KEYS", strings.TrimSpace(rotated))
-	status, rotated, errOut = execute(t, "", "keyset", "rotate", "--variable", "OTHER_KEYS", "--keep", "0")
+	status, rotated, errOut = execute(t, "", "keyset", "rotate", "--variable", "OTHER_KEYS", "--keep", "0", "--force")
 	require.Zero(t, status, errOut)
 	last, err := sealed.Parse(rotated)
 	require.NoError(t, err)

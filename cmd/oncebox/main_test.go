@@ -28,7 +28,7 @@ func TestMigrate_StatusTellsWhatUpDoes(t *testing.T) {
 	t.Setenv(cli.DSNVariable, db.DSN)
 	status, out, errOut := execute(t, "", "migrate", "status", "--schema", db.Schema)
 	require.Equal(t, 3, status)
-	require.Contains(t, out, "at 0 of 14")
+	require.Contains(t, out, "at 0 of 15")
 	require.Contains(t, errOut, "oncebox migrate up --schema "+db.Schema)
 
 	status, out, errOut = execute(t, "", "migrate", "up", "--schema", db.Schema)

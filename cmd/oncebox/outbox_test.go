@@ -47,7 +47,7 @@ func TestOutbox_ParkedMessagesAreShownWithoutTheirContent(t *testing.T) {
 	require.Equal(t, "none\n", out)
 	b.park(5, 6, 7)
 	out, errOut := b.do(0, "outbox", "parked", "--limit", "2")
-	require.Contains(t, out, "too  [31mlarge", "nobody's text steers the terminal")
+	require.Contains(t, out, "too  [#", "errors are masked, and nobody's text steers the terminal")
 	require.Contains(t, errOut, "--after 6")
 	views := b.parked()
 	require.Len(t, views, 3)

@@ -30,9 +30,12 @@ type restoredBed struct {
 	names map[string]string // by claim
 }
 
+// restoredOrigin is the identity of the restored database, and so its namespace.
+const restoredOrigin = "6f1c9a52-3b7e-4d08-9c41-2e5a7d90b3f6"
+
 func lostReference(t *testing.T, key, step string, generation int) string {
 	t.Helper()
-	intent := provider.Intent{Consumer: billing.Name, Key: dedup.Key{Scope: dedup.Global, ID: key}, Generation: generation}
+	intent := provider.Intent{Consumer: billing.Name, Key: dedup.Key{Scope: dedup.Global, ID: key}, Generation: generation, Namespace: restoredOrigin}
 	reference, err := provider.DeriveKey(provider.ReferenceForm, nil, intent, step, "reference")
 	require.NoError(t, err)
 	return reference
@@ -41,6 +44,8 @@ func lostReference(t *testing.T, key, step string, generation int) string {
 // afterRestore gives the backup's payment a call for each step.
 func afterRestore(t *testing.T, steps []string, held ...string) restoredBed {
 	b := restoredBed{setup(t), make(map[string]string)}
+	_, err := b.db.Pool.Exec(t.Context(), `UPDATE `+b.db.Schema+`.outbox_origin SET id = $1`, restoredOrigin)
+	require.NoError(t, err)
 	kept := b.own("kept", time.Hour)
 	for _, step := range steps {
 		call := provider.Call{Provider: "adyen", Step: step, Operation: "POST /payments", Key: "secret-" + step, Reference: lostReference(t, "kept", step, 1), Window: time.Hour}

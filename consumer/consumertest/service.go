@@ -2,6 +2,8 @@ package consumertest
 
 import (
 	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -9,6 +11,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/consumer/webhook"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/rehearsal"
 	"github.com/oncebox/oncebox/internal/sagas/address"
@@ -68,6 +71,7 @@ func Value[Tx any](t testing.TB, s *oncebox.Service[Tx], value any) func() *mess
 		if err != nil {
 			t.Fatalf("consumertest: %v", err)
 		}
+		msg.Metadata.Set(webhook.HeaderID, fmt.Sprintf("%x", sha256.Sum256(msg.Payload))) // the key of a handler on a webhook's topic
 		return msg
 	}
 }

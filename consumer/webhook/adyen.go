@@ -17,9 +17,9 @@ import (
 // Each notification item is a separate event, scoped to its merchant account. Adyen signs eight fields of an item,
 // including its identity, amount and outcome; only the connection protects the rest. Adyen retries for 30 days.
 //
-// Only the first of several duplicates is stored, although Adyen may correct details in a later one. A CAPTURE
-// whose reason says that it was recaptured is a new event. Webhooks signed in the HmacSignature header are not supported.
-// docs/webhooks.md has recipes for both cases.
+// Adyen may correct details in a duplicate, and a capture or a refund can fail twice under one identity. Such an event is a dead letter.
+// A CAPTURE whose reason says that it was recaptured is a new event. Webhooks signed in the HmacSignature header are not supported.
+// docs/webhooks.md has recipes for those, and for storing each correction.
 func Adyen(keys ...string) Sender {
 	return Sender{
 		Name: "adyen", Signature: newAdyenSignature(keys), Events: List{Field: adyenItems, Each: ReaderFunc(readAdyen)},
@@ -37,7 +37,7 @@ type adyenSignature struct {
 func newAdyenSignature(keys Secrets) adyenSignature {
 	made := adyenSignature{Fault: keys.check()}
 	for i, text := range keys {
-		key, err := hex.DecodeString(text)
+		key, err := hex.DecodeString(trimmed(text))
 		if err != nil {
 			made.Fault = errors.Join(made.Fault, fmt.Errorf("key %d of %d is not in hexadecimal", i+1, len(keys)))
 		}
@@ -104,11 +104,16 @@ func readAdyen(r *Request) ([]Event, error) {
 	if err != nil {
 		return events, err
 	}
-	events[0].recurs = slices.Contains([]string{"CAPTURE_FAILED", "REFUND", "REFUND_FAILED"}, events[0].Type)
+	recurs := slices.Contains([]string{"CAPTURE_FAILED", "REFUND", "REFUND_FAILED"}, events[0].Type)
 	// A capture that Adyen repeats after CAPTURE_FAILED may differ from the first in its reason only. That is not
 	// signed, so it selects one further id and no more.
 	if events[0].Type == "CAPTURE" && strings.Contains(strings.ToLower(r.Field(adyenItem+".reason")), "recaptured") {
-		events[0].ID, events[0].recurs = append(events[0].ID, "recaptured"), true
+		events[0].ID, recurs = append(events[0].ID, "recaptured"), true
 	}
+	varying := []string{adyenItem + ".additionalData.hmacSignature"}
+	if !recurs { // otherwise only the time tells a return from a retry
+		varying = append(varying, adyenItem+".eventDate")
+	}
+	events[0].variant = r.contentID(varying...)
 	return events, nil
 }

@@ -20,13 +20,15 @@ func CloudEvents(secret Token) Sender {
 	return Sender{
 		Name: "cloudevents", Signature: orAccessToken(secret), Events: ReaderFunc(readCloudEvents),
 		Challenge: Challenge{Method: http.MethodOptions, Header: allowOrigin},
+
+		MaxBodyBytes: 2 << 20, // a batch of Event Grid has up to 1 MiB
 	}
 }
 
 func orAccessToken(secret Token) Verifier {
 	inQuery := Token{Query: "access_token"}
 	for _, value := range secret.Values {
-		if token := bearerToken(value); token != "" {
+		if token := bearerToken(trimmed(value)); token != "" {
 			inQuery.Values = append(inQuery.Values, token)
 		}
 	}

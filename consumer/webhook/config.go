@@ -51,8 +51,8 @@ type Config struct {
 	// Timeout is how long a request may take from its arrival, including any wait for an unavailable database.
 	// After that the sender is asked to retry, but a COMMIT in progress may finish. Defaults to Sender.Timeout.
 	Timeout time.Duration
-	// MaxBodyBytes limits the request body. Each event must also fit into the outbox (see the store's
-	// MaxMessageBytes). Defaults to Sender.MaxBodyBytes, which is 1,000,000 for most senders.
+	// MaxBodyBytes limits the request body. An event that does not fit into the outbox (see the store's
+	// MaxMessageBytes) is a dead letter. Defaults to Sender.MaxBodyBytes, which is 1,000,000 for most senders.
 	MaxBodyBytes int64
 	// Now is the clock that signed times are compared with. Defaults to time.Now.
 	Now func() time.Time
@@ -90,10 +90,6 @@ func New(st Store, config Config) (*Ingest, error) {
 		return nil, fmt.Errorf("new webhook: store: has no transactions (store.NoTransactions): %w; "+
 			"an event commits with its claim, so use a store with transactions", errors.ErrUnsupported)
 	}
-	var warnings []string
-	if review := config.Sender.review; review != nil {
-		warnings = review(&config)
-	}
 	config = config.withDefaults()
 	if err := config.validate(); err != nil {
 		return nil, fmt.Errorf("new webhook: %w", err)
@@ -108,9 +104,6 @@ func New(st Store, config Config) (*Ingest, error) {
 	})
 	if err != nil {
 		return nil, fmt.Errorf("new webhook: %w", err)
-	}
-	for _, warning := range warnings {
-		config.Logger.Warn(warning, "webhook", config.Name)
 	}
 	return &Ingest{store: st, roles: roles.Of(st), config: config, claims: claims, outage: newOutage(st)}, nil
 }

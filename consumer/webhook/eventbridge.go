@@ -4,8 +4,7 @@ import "time"
 
 // EventBridge returns the Sender for an Amazon EventBridge API destination. secret is the credential that its
 // connection sends: an API key or a basic authorization header. The target's input must be the untransformed event.
-// EventBridge retries for a day, and a dead-letter queue can then keep the event for 14 days. With its envelope an
-// event may exceed 1,000,000 bytes: raise the store's MaxMessageBytes for such events.
+// EventBridge retries for a day, and a dead-letter queue can then keep the event for 14 days.
 func EventBridge(secret Token) Sender {
 	return Sender{
 		Name:      "eventbridge",

@@ -10,5 +10,7 @@ func GitLab(tokens ...string) Sender {
 		Signature: Token{Header: "X-Gitlab-Token", Values: tokens},
 		Events:    OneEvent{ID: []Place{{Header: "Idempotency-Key"}}, Type: Place{Header: "X-Gitlab-Event"}, Sure: true},
 		Resends:   7 * day,
+
+		MaxBodyBytes: 25 << 20,
 	}
 }

@@ -146,7 +146,7 @@ func (i *Ingest) take(ctx context.Context, r *Request) answer {
 		unread = err
 	}
 	if errors.Is(unread, errTooMuch) {
-		return answer{status: http.StatusRequestEntityTooLarge, reason: unread}
+		return answer{status: http.StatusRequestEntityTooLarge, reason: errors.Join(unread, i.keepRequest(ctx, r, unread))}
 	}
 	entries, unusable := i.entries(events)
 	tooLarge, err := i.storeAll(ctx, entries)
@@ -155,8 +155,10 @@ func (i *Ingest) take(ctx context.Context, r *Request) answer {
 		return answer{status: http.StatusServiceUnavailable, reason: err}
 	case dedup.ClassOf(unread) == dedup.ClassInfrastructure:
 		return answer{status: http.StatusServiceUnavailable, reason: unread}
+	case errors.Is(unread, errForged) && unusable == nil:
+		return answer{status: http.StatusBadRequest, reason: unread}
 	case refused != nil:
-		return answer{status: http.StatusBadRequest, reason: refused}
+		return answer{status: http.StatusBadRequest, reason: errors.Join(refused, i.keepRequest(ctx, r, refused))}
 	case tooLarge != nil:
 		return answer{status: http.StatusRequestEntityTooLarge, reason: tooLarge}
 	}

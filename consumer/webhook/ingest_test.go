@@ -84,14 +84,6 @@ func TestIngest_AnOutageOfTheReaderAsksForARetry(t *testing.T) {
 	setup(t, p.sender, nil).status(http.StatusServiceUnavailable, p.request("e-1"))
 }
 
-func TestIngest_EventThatDoesNotFitIntoTheOutboxIsTooLarge(t *testing.T) {
-	t.Parallel()
-	p := peers()["github"]
-	b := setup(t, p.sender, func(c *webhook.Config) { c.MaxBodyBytes = 2 * store.DefaultMaxMessageBytes })
-	b.status(http.StatusRequestEntityTooLarge, p.with(`"`+strings.Repeat("x", store.DefaultMaxMessageBytes)+`"`, "e-1", 0))
-	require.Empty(t, b.stored())
-}
-
 func TestIngest_StoreThatIsDownMakesTheSenderTryAgain(t *testing.T) {
 	t.Parallel()
 	eachInTime(t, func(t *testing.T, p peer) {

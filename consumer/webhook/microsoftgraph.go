@@ -15,7 +15,7 @@ import (
 // clientState values of the subscriptions. It echoes the validation token with which Graph tests the endpoint. Each
 // notification is a separate event, scoped to its tenant. Graph retries for 4 hours.
 //
-// Notifications are not signed: they contain the clientState, which is stored as part of the payload. Encrypted
+// Notifications are not signed: they contain the clientState, which is removed from the payload. Encrypted
 // content is stored unchanged, and its validationTokens are not checked.
 //
 // A notification without an id or an ETag, as for drives, is identical for every change. It is stored on every
@@ -25,10 +25,13 @@ func MicrosoftGraph(clientStates ...string) Sender {
 	return Sender{
 		Name: "microsoftgraph", Signature: states, Events: List{Field: "value", Each: ReaderFunc(states.read)},
 		Challenge: Challenge{Method: http.MethodPost, Echo: Place{Query: "validationToken"}},
+		secrets:   []string{"clientState", "value.clientState"},
 		Resends:   day,
 		Timeout:   2 * time.Second, // Graph waits for 3
 	}
 }
+
+var errForged = errors.New("clientState is none of those that are given")
 
 // graphStates verifies each notification separately. Graph mixes subscriptions in a request, and an outdated
 // clientState in one must not lose the events of the others.
@@ -57,7 +60,7 @@ func (g graphStates) genuine(notification json.RawMessage) bool {
 
 func (g graphStates) read(r *Request) ([]Event, error) {
 	if !g.genuine(r.Body) {
-		return nil, errors.New("clientState is none of those that are given")
+		return nil, errForged
 	}
 	var about struct {
 		ResourceData struct {

@@ -45,5 +45,5 @@ func TestMicrosoftGraph_EachNotificationNeedsItsClientState(t *testing.T) {
 	genuine := notification(0, `"id": "1"`)
 	b.status(http.StatusUnauthorized, notifying())
 	b.status(http.StatusBadRequest, notifying(notification(foreign, `"id": "2"`), genuine, `{"subscriptionId": "s-1", "clientState": null}`))
-	require.Equal(t, []string{genuine}, b.payloads())
+	require.Equal(t, []string{`{"subscriptionId":"s-1","tenantId":"t-1","id":"1"}`}, b.payloads())
 }

@@ -17,7 +17,7 @@ import (
 // request is unsigned and holds only the payment ID, which is the same for every change, so client fetches the
 // payment from api.mollie.com. A nil client means a default one. Mollie retries for 26 hours.
 //
-// The payload is the payment as the API returns it, with its refunds and chargebacks; the type is its status, and
+// The payload is the payment as the API returns it, with its refunds and chargebacks, but without its webhookUrl; the type is its status, and
 // the scope its profile. Each state is stored once: a refund is a new event whose type is still "paid". Order IDs,
 // and payments that none of the keys can find, get 401.
 //
@@ -26,7 +26,7 @@ import (
 func Mollie(client *http.Client, keys ...string) Sender {
 	return Sender{
 		Name: "mollie", Signature: mollieAPI{keys, newFetcher(client)}, Events: ReaderFunc(readMollie),
-		Resends: 30 * day,
+		Resends: 30 * day, secrets: []string{"webhookUrl"},
 		Timeout: 13 * time.Second, // Mollie waits for 15
 	}
 }
@@ -54,7 +54,7 @@ func (m mollieAPI) Verify(ctx context.Context, r *Request) error {
 	}
 	fault := errNoPayment
 	for _, key := range m.Keys {
-		payment, err := m.from.fetch(ctx, "https://api.mollie.com/v2/payments/"+form.Get("id")+"?embed=refunds,chargebacks", key)
+		payment, err := m.from.fetch(ctx, "https://api.mollie.com/v2/payments/"+form.Get("id")+"?embed=refunds,chargebacks", trimmed(key))
 		if err == nil {
 			r.fetched = payment
 			return nil
@@ -87,6 +87,6 @@ func readMollie(r *Request) ([]Event, error) {
 	}
 	return []Event{{
 		ID:    []string{payment.Field("id"), payment.Field("status"), r.part([]byte(dedup.JoinParts(state...))).contentID()},
-		Scope: payment.Field("profileId"), Type: payment.Field("status"), Payload: payment.Body, recurs: true,
+		Scope: payment.Field("profileId"), Type: payment.Field("status"), Payload: payment.Body,
 	}}, nil
 }

@@ -19,7 +19,7 @@ import (
 func PayPal(webhookID string, certificates Certificates) Sender {
 	return Sender{
 		Name:      "paypal",
-		Signature: payPalSignature{webhookID, newKeyring(certificates, isPayPal)},
+		Signature: payPalSignature{trimmed(webhookID), newKeyring(certificates, isPayPal)},
 		Events:    OneEvent{ID: []Place{{Field: "id"}}, Type: Place{Field: "event_type"}},
 		Resends:   30 * day,
 	}

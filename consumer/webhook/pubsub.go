@@ -23,13 +23,11 @@ import (
 // The payload is the unchanged body, with the data in Base64 at message.data. A subscription that unwraps payloads
 // must write metadata; its attributes are not stored. A message can be redelivered for as long as its topic keeps
 // it, 31 days at most. The token does not cover the body.
-//
-// For messages above about 740 kB, raise [Config.MaxBodyBytes] and the store's MaxMessageBytes.
 func PubSub(audience string, accounts []string, client *http.Client) Sender {
 	keys := &keySet{from: newFetcher(client), address: "https://www.googleapis.com/oauth2/v3/certs"}
 	return Sender{
 		Name: "pubsub", Signature: googleToken{audience, accounts, keys}, Events: ReaderFunc(readPubSub),
-		Resends: 31 * day,
+		Resends: 31 * day, MaxBodyBytes: 15 << 20, // 10 MB in Base64, and the attributes
 	}
 }
 

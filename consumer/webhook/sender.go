@@ -38,8 +38,8 @@ type Sender struct {
 	// MaxBodyBytes is the default of [Config].MaxBodyBytes. Defaults to [DefaultMaxBodyBytes].
 	MaxBodyBytes int64
 
-	// review adapts a Config to the sender before defaults are applied, and warns about risky settings.
-	review func(*Config) (warnings []string)
+	// secrets are the dotted paths of the members of a request or an event with which a reader of the topic could forge or stop events.
+	secrets []string
 	// hurry returns a shorter timeout for requests that need one, and zero for others.
 	hurry func(*Request) time.Duration
 }
@@ -63,7 +63,7 @@ type Verifier interface {
 }
 
 // Reader extracts the events from a verified request. Events returned together with an error are still stored
-// before the request is refused. If dedup.NotNow marks the error, the sender is asked to retry.
+// before the request is refused, and kept as a dead letter. If dedup.NotNow marks the error, the sender is asked to retry.
 // Implementations must be safe for concurrent use.
 type Reader interface {
 	Read(r *Request) ([]Event, error)
@@ -97,7 +97,9 @@ type Event struct {
 	Payload []byte
 
 	global bool // ID is unique by itself, and Scope is no part of the event's identity
-	recurs bool // ID names a state to which its object can return, and that looks like a retry
+	// variant tells apart events that share an ID. Without certain, another variant may also be a retry.
+	variant string
+	certain bool
 }
 
 // checked is a Verifier or Reader whose configuration [New] validates.

@@ -47,7 +47,11 @@ func TestSenders_EventIsStoredOnceAndADuplicateIsAnsweredAsTheFirst(t *testing.T
 		require.Equal(t, first.Body.String(), again.Body.String())
 		stored := b.stored()
 		require.Len(t, stored, 1)
-		require.Contains(t, p.body("e-1", 0), string(stored[0].Payload))
+		if p.sender.Name == "microsoftgraph" { // its secret is removed
+			require.JSONEq(t, `{"subscriptionId": "s-1", "tenantId": "t-1", "id": "e-1"}`, string(stored[0].Payload))
+		} else {
+			require.Contains(t, p.body("e-1", 0), string(stored[0].Payload))
+		}
 		require.Equal(t, "events", stored[0].Topic)
 		require.Equal(t, p.sender.Name, stored[0].Headers[webhook.HeaderSender])
 
@@ -127,9 +131,6 @@ func TestSenders_RetentionExceedsTheLastTry(t *testing.T) {
 		config := webhook.Config{Name: "endpoint", Topic: "events", Sender: p.sender, Retention: p.sender.Resends}
 		if config.Retention == 0 {
 			config.Retention = 30 * 24 * time.Hour
-		}
-		if p.sender.Name == "github" {
-			config.Retention = 3 * 24 * time.Hour // more is enough for github.com
 		}
 		_, err := webhook.New(setup(t, p.sender, nil).store, config)
 		require.ErrorContains(t, err, "Retention")

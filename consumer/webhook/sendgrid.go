@@ -30,7 +30,7 @@ func newSendGridSignature(keys []string) (made sendGridSignature) {
 		made.fault = errors.New("no key is given")
 	}
 	for i, text := range keys {
-		der, _ := base64.StdEncoding.DecodeString(text)
+		der, _ := base64.StdEncoding.DecodeString(trimmed(text))
 		parsed, _ := x509.ParsePKIXPublicKey(der)
 		key, ok := parsed.(*ecdsa.PublicKey)
 		if !ok {

@@ -2,12 +2,9 @@ package webhook
 
 import "time"
 
-// Shopify returns the Sender for a Shopify app with the given client secrets. One event ID may be delivered for
-// several topics and subscriptions, which are distinguished by name. The scope is the shop. Shopify retries for 4
-// hours, and deliveries have arrived a day late.
-//
-// The webhook ID identifies requests without an event ID, such as some privacy webhooks, and those of subscriptions
-// to Shopify's Events, whose headers have no "X-" prefix.
+// Shopify returns the Sender for a Shopify app with the given client secrets. The webhook ID identifies a delivery: one event ID may be
+// delivered for several topics and subscriptions. The scope is the shop. Shopify retries for 4 hours, and deliveries have arrived a day late.
+// The headers of subscriptions to Shopify's Events have no "X-" prefix.
 func Shopify(secrets ...string) Sender {
 	return Sender{
 		Name: "shopify",
@@ -16,7 +13,7 @@ func Shopify(secrets ...string) Sender {
 			HMAC{Secrets: secrets, Header: "Shopify-Hmac-Sha256", Base64: true},
 		},
 		Events:  ReaderFunc(readShopify),
-		Resends: 2 * day,
+		Resends: 2 * day, MaxBodyBytes: 25 << 20, // it states no limit, and a product can have thousands of variants
 		Timeout: 4 * time.Second, // Shopify waits for 5
 	}
 }
@@ -29,11 +26,17 @@ func readShopify(r *Request) ([]Event, error) {
 		return Place{Header: "Shopify-" + name}
 	}
 	event := OneEvent{ID: []Place{header("Webhook-Id")}, Type: header("Topic"), Scope: header("Shop-Domain")}
-	if r.Header.Get("X-Shopify-Event-Id") != "" {
-		event.ID = []Place{header("Event-Id"), event.Type}
-		if r.Header.Get("X-Shopify-Name") != "" {
-			event.ID = append(event.ID, header("Name"))
-		}
+	if r.Header.Get("X-Shopify-Event-Id") == "" {
+		return event.Read(r)
 	}
-	return event.Read(r)
+	// Invariant: the first delivery of an event has the claim that v0.7.0 gives it.
+	event.ID = []Place{header("Event-Id"), event.Type}
+	if r.Header.Get("X-Shopify-Name") != "" {
+		event.ID = append(event.ID, header("Name"))
+	}
+	events, err := event.Read(r)
+	if err == nil {
+		events[0].variant, events[0].certain = r.Header.Get(header("Webhook-Id").Header), true
+	}
+	return events, err
 }

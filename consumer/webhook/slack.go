@@ -8,7 +8,7 @@ import (
 // Slack returns the Sender for Slack's Events API. secrets are the app's signing secrets. It answers Slack's URL
 // verification challenge. Slack retries three times within minutes, or for a day if delayed events are enabled; a
 // request is never dropped because of its retry header. The notice app_rate_limited is also an event: one per app,
-// team and minute.
+// team and minute. The payload lacks the member token, which is the app's verification token.
 func Slack(secrets ...string) Sender {
 	return Sender{
 		Name: "slack",
@@ -18,6 +18,7 @@ func Slack(secrets ...string) Sender {
 		},
 		Events:    ReaderFunc(readSlack),
 		Handshake: answerSlack,
+		secrets:   []string{"token"},
 		Resends:   2 * day,
 		Timeout:   2 * time.Second, // Slack waits for 3
 	}

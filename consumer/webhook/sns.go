@@ -13,7 +13,7 @@ import (
 // SNS returns the Sender for Amazon SNS. topics are the ARNs of the accepted topics; they are needed because every
 // account's topics have valid signatures. Subscriptions to these topics are confirmed automatically. Raw delivery
 // must be off, since it is unsigned. SNS retries for up to an hour, and a dead-letter queue can then keep the
-// message for 14 days.
+// message for 14 days. The payload lacks the URLs and the token with which its readers could change the subscription.
 func SNS(topics []string, certificates Certificates) Sender {
 	verifier := snsSignature{topics, newKeyring(certificates, isSNS)}
 	return Sender{
@@ -22,6 +22,9 @@ func SNS(topics []string, certificates Certificates) Sender {
 		Events:    OneEvent{ID: []Place{{Field: "MessageId"}}, Type: Place{Field: "Type"}},
 		Handshake: verifier.confirm,
 		Resends:   14 * day,
+		secrets:   []string{"UnsubscribeURL", "SubscribeURL", "Token"},
+
+		MaxBodyBytes: 2 << 20, // 256 KiB, if JSON escapes every byte
 	}
 }
 

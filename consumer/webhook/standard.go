@@ -30,6 +30,8 @@ func StandardWebhooks(name string, secrets ...string) Sender {
 		Signature: signature,
 		Events:    ReaderFunc(readStandard),
 		Resends:   90 * day,
+
+		MaxBodyBytes: 2 << 20,
 	}
 }
 
@@ -49,7 +51,7 @@ func newStandardSignature(secrets Secrets) standardSignature {
 		return made
 	}
 	for i, secret := range secrets {
-		if err := made.add(secret); err != nil {
+		if err := made.add(trimmed(secret)); err != nil {
 			made.fault = errors.Join(made.fault, fmt.Errorf("secret %d of %d %w", i+1, len(secrets), err))
 		}
 	}

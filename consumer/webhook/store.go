@@ -6,7 +6,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"math"
 	"slices"
@@ -17,6 +16,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -38,7 +38,7 @@ const (
 type entry struct {
 	key     dedup.Key
 	message store.Message
-	recurs  bool // as in Event
+	event   Event
 }
 
 var errNoID = errors.New("event has no id")
@@ -86,7 +86,7 @@ func (i *Ingest) entry(event Event) (entry, error) {
 		}
 	}
 	encodeUnsendable(headers)
-	one := entry{key, store.Message{Topic: i.config.Topic, Key: i.config.OrderingKey(event), Headers: headers, Payload: event.Payload}, event.recurs}
+	one := entry{key, store.Message{Topic: i.config.Topic, Key: i.config.OrderingKey(event), Headers: headers, Payload: withoutMembers(event.Payload, i.config.Sender.secrets)}, event}
 	return one, one.message.Validate(math.MaxInt) // the store enforces the size limit
 }
 
@@ -108,7 +108,7 @@ func encodeUnsendable(headers map[string]string) {
 // thousand must finish within the sender's timeout, or it never succeeds.
 const lanes = 4
 
-// storeAll stores each entry that is not stored yet. It skips entries too large for the outbox, and stops if the
+// storeAll stores each entry that is not stored yet. It keeps those that are too large for the outbox as dead letters, and stops if the
 // store fails. Entries with the same ordering key are stored in order.
 func (i *Ingest) storeAll(ctx context.Context, entries []entry) (tooLarge, failure error) {
 	var queues [lanes][]entry
@@ -157,7 +157,7 @@ func (i *Ingest) withoutStored(ctx context.Context, entries []entry) (left []ent
 			return entries
 		}
 		for n, one := range some {
-			if claim := known[n].Claim; claim == nil || claim.Failed {
+			if claim := known[n].Claim; claim == nil || claim.Failed || one.event.variant != "" {
 				left = append(left, one)
 			}
 		}
@@ -167,13 +167,7 @@ func (i *Ingest) withoutStored(ctx context.Context, entries []entry) (left []ent
 
 func (i *Ingest) storeInOrder(ctx context.Context, queue []entry) (tooLarge, failure error) {
 	for _, one := range queue {
-		err := i.outage.bridge(ctx, func() error {
-			verdict, err := i.claims.Do(ctx, one.key, func(ctx context.Context) error { return i.appendTraced(ctx, one.message) })
-			if err == nil && verdict == dedup.Replay && one.recurs {
-				i.warnOfReturn(ctx, one)
-			}
-			return err
-		})
+		err := i.storeOne(ctx, one)
 		if errors.Is(err, store.ErrMessage) {
 			tooLarge = err
 		} else if err != nil {
@@ -183,20 +177,49 @@ func (i *Ingest) storeInOrder(ctx context.Context, queue []entry) (tooLarge, fai
 	return tooLarge, nil
 }
 
+// variantSchema digests the variant of an event. A claim from v0.7.0 has no fingerprint, and matches any.
+var variantSchema = dedup.Schema{Action: "oncebox webhook", Fields: []dedup.Field{{Name: "variant"}}}
+
+// storeOne stores an event or its dead letter. The error wraps [store.ErrMessage] if the store has room for neither.
+func (i *Ingest) storeOne(ctx context.Context, stored entry) (err error) {
+	claim := engine.Input{Key: stored.key, Run: func(ctx context.Context, _ store.Tracking) (store.Answer, error) {
+		return store.Answer{}, i.appendTraced(ctx, stored.message)
+	}}
+	if variant := stored.event.variant; variant != "" {
+		if claim.Fingerprint, err = variantSchema.Fingerprint(map[string]dedup.Value{"variant": dedup.Bytes([]byte(variant))}); err != nil {
+			return err
+		}
+	}
+	err = i.outage.bridge(ctx, func() error {
+		_, outcome := engine.TransactionalOf(i.claims).Handle(ctx, claim)
+		return outcome.Err()
+	})
+	switch {
+	case errors.Is(err, store.ErrMessage):
+		if kept := i.keep(ctx, stored.message, err); kept == nil || i.store.Classify(kept) == dedup.ClassInfrastructure {
+			return kept
+		}
+	case errors.Is(err, dedup.ErrKeyReused):
+		event := stored.event
+		event.ID, event.variant = append(slices.Clip(event.ID), event.variant), ""
+		further, err := i.entry(event)
+		switch {
+		case err != nil:
+			return i.keep(ctx, stored.message, err)
+		case event.certain:
+			return i.storeOne(ctx, further)
+		}
+		return i.keep(ctx, further.message, errReturned)
+	}
+	return err
+}
+
 // appendTraced stores an event with the trace of its request, unless that would make it too large.
 func (i *Ingest) appendTraced(ctx context.Context, event store.Message) error {
 	if err := outbox.Append(ctx, i.store, event); !errors.Is(err, store.ErrMessage) {
 		return err
 	}
 	return i.store.Append(ctx, event)
-}
-
-// warnOfReturn reports a duplicate that may be a new event. Only its sender knows.
-func (i *Ingest) warnOfReturn(ctx context.Context, one entry) {
-	claim, _ := dedup.NewClaimID(i.config.Name, one.key) // both have been checked
-	i.tally.Log(ctx, i.config.Logger, slog.LevelWarn, "return", "webhook repeats an earlier state, and is not stored again",
-		"webhook", i.config.Name, "claim", claim.String(), "risk", "if it is no retry, the last stored event of its object is outdated",
-		"next", "look at the sender's log of webhooks for this time")
 }
 
 const (

@@ -137,6 +137,6 @@ func readTwilio(r *Request) ([]Event, error) {
 		return nil, errNotForm
 	}
 	event.ID = []string{form.Get("MessageSid"), cmp.Or(form.Get("MessageStatus"), form.Get("SmsStatus"))}
-	event.recurs = true
+	event.variant = r.part([]byte(form.Encode())).contentID()
 	return []Event{event}, nil
 }

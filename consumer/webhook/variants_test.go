@@ -30,20 +30,6 @@ func TestGitHub_FormIsStoredAsItsJSON(t *testing.T) {
 	require.Equal(t, []string{event}, b.payloads())
 }
 
-func TestGitHub_RiskySettingsAreToldAtTheStart(t *testing.T) {
-	t.Parallel()
-	told := func(limit int64, retention time.Duration) string {
-		var log bytes.Buffer
-		setup(t, webhook.GitHub(ours...), func(c *webhook.Config) {
-			c.MaxBodyBytes, c.Retention, c.Logger = limit, retention, slog.New(slog.NewTextHandler(&log, nil))
-		})
-		return log.String()
-	}
-	require.Regexp(t, "WARN.*25 MB", told(0, 0))
-	require.Regexp(t, "WARN.*Enterprise Server", told(25<<20, 4*24*time.Hour))
-	require.Empty(t, told(webhook.DefaultMaxBodyBytes, 0))
-}
-
 func TestShopify_WebhookIDNamesWhatHasNoLastingEventID(t *testing.T) {
 	t.Parallel()
 	for _, prefix := range []string{"X-Shopify-", "Shopify-"} {

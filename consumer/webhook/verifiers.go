@@ -198,7 +198,7 @@ func (a AnyOf) Verify(ctx context.Context, r *Request) error {
 }
 
 // Secrets lists the secrets that a sender may use. Any of them is accepted, so list both during a rotation.
-// Formatting a Secrets prints only their number.
+// White space around a secret and a byte order mark, as from a file, do no harm. Formatting a Secrets prints only their number.
 type Secrets []string
 
 // String returns the number of secrets, such as "2 secrets".
@@ -219,8 +219,11 @@ func (s Secrets) check() error {
 		return errors.New("no secret is given")
 	}
 	for i, secret := range s {
-		if secret == "" {
+		switch {
+		case trimmed(secret) == "":
 			return fmt.Errorf("secret %d of %d is empty", i+1, len(s))
+		case strings.HasPrefix(secret, "\xff\xfe") && strings.HasSuffix(secret, "\x00"):
+			return fmt.Errorf("secret %d of %d is in UTF-16: save it as UTF-8", i+1, len(s))
 		}
 	}
 	return nil
@@ -230,7 +233,7 @@ func (s Secrets) check() error {
 func (s Secrets) has(text string) bool {
 	given := sha256.Sum256([]byte(text))
 	found := 0
-	for _, secret := range s {
+	for _, secret := range s.forms() {
 		valid := sha256.Sum256([]byte(secret))
 		found |= subtle.ConstantTimeCompare(given[:], valid[:])
 	}
@@ -241,7 +244,7 @@ func (s Secrets) has(text string) bool {
 // depend on which one matches.
 func (s Secrets) signed(algorithm func() hash.Hash, signatures [][]byte, text ...[]byte) bool {
 	found := false
-	for _, secret := range s {
+	for _, secret := range s.forms() {
 		mac := hmac.New(algorithm, []byte(secret))
 		for _, part := range text {
 			mac.Write(part)

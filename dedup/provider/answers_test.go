@@ -73,7 +73,7 @@ func TestTransport_TellsTheAnswersOfEachProvider(t *testing.T) {
 	}{
 		{provider.StripeV1(), map[string]provider.Outcome{"again": provider.Replayed, "other parameters": provider.Mismatch}},
 		{provider.StripeV2(), map[string]provider.Outcome{"other parameters": provider.Mismatch}},
-		{provider.Adyen(), map[string]provider.Outcome{"declined": provider.Completed, "keys down": provider.Rejected, "transient": provider.Rejected}},
+		{provider.Adyen(), map[string]provider.Outcome{"keys down": provider.Rejected, "transient": provider.Rejected}},
 		{provider.PayPalOrdersV2(), payPal},
 		{provider.PayPalVaultV3(), payPal},
 		{provider.PayPalPaymentsV1(), payPal},

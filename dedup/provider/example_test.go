@@ -72,8 +72,9 @@ func ExampleProfile() {
 
 // A request made with the context of a leased consumer's handler has the same key on every try.
 func ExampleNewTransport() {
-	stripe := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, req *http.Request) {
+	stripe := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		fmt.Println(req.Header.Get("Idempotency-Key"))
+		w.WriteHeader(http.StatusTooManyRequests)
 	}))
 	defer stripe.Close()
 

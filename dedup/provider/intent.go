@@ -71,7 +71,7 @@ func WithReferences(ctx context.Context, byStep map[string]string) context.Conte
 }
 
 // WithStep returns a context whose calls belong to the named step, at most 128 bytes. A handler that calls one
-// operation twice, such as for two refunds, must give each call its own step, the same on every run.
+// operation twice, such as for two refunds, must give each call its own step, the same on every run. Otherwise the second is refused.
 func WithStep(ctx context.Context, step string) context.Context {
 	return context.WithValue(ctx, stepKey{}, step)
 }

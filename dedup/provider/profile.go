@@ -119,8 +119,8 @@ type Profile struct {
 	// Recall is how a [Transport] fetches the first answer from a provider that refuses repeats. Optional.
 	Recall *Recall
 
-	// Decline describes in prose how the provider reports a declined payment. With a 2xx status the call is
-	// Completed, and the handler must read the answer. Optional.
+	// Decline describes in prose how the provider reports a declined payment. With a 2xx status the handler
+	// must read the answer, and the call is Completed unless one of the Signs says otherwise. Optional.
 	Decline string
 	// Find describes in prose how to look up a payment with an unknown outcome. Errors that call for a lookup include
 	// it. Optional.

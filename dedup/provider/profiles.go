@@ -31,11 +31,11 @@ func StripeV1() Profile {
 		Name: "stripe-v1", builtIn: "stripe-v1", Header: "Idempotency-Key", Form: UUIDForm, MaxBytes: 255,
 		Window: day, Margin: time.Hour,
 		Replay: OriginalAnswer, ReplayHeader: "Idempotent-Replayed", KeepsFailures: Yes, RemembersErrors: Yes, ComparesParameters: Yes,
-		Signs: []Sign{
+		Signs: append([]Sign{
 			{http.StatusConflict, "error.code", "idempotency_key_in_use", InFlight},
 			{http.StatusConflict, "", "", Rejected}, // another call was working on the same object
 			{http.StatusBadRequest, "error.type", "idempotency_error", Mismatch},
-		},
+		}, declines("status", "failed")...),
 		ErrorSigns: []ErrorSign{ // https://docs.stripe.com/error-low-level
 			{Header: "Stripe-Should-Retry", Value: "true", Means: Unknown},
 			{Header: "Stripe-Should-Retry", Value: "false", Means: Unknown, Final: true},
@@ -78,17 +78,17 @@ func IdempotencyKey(name string, window time.Duration) Profile {
 
 // Adyen returns the profile of Adyen's API. All credentials of a company account share keys, so set a secret;
 // otherwise knowing an intent is enough to read its answer. The reference field does not deduplicate. A refused
-// payment has status 200, so it is Completed.
+// payment has status 200, and is Failed.
 func Adyen() Profile {
 	return Profile{
 		Name: "adyen", Header: "Idempotency-Key", Form: UUIDForm, MaxBytes: 64,
 		Window: 7 * day, Margin: time.Hour, Regional: true, // older sources say 31 days
 		Replay: OriginalAnswer, KeepsFailures: Yes, RemembersErrors: Yes,
-		Signs: []Sign{
+		Signs: append([]Sign{
 			{http.StatusUnprocessableEntity, "errorCode", "704", InFlight},
 			{http.StatusConflict, "errorCode", "704", InFlight},
 			{http.StatusServiceUnavailable, "errorCode", "703", Rejected}, // the store of keys is down
-		},
+		}, declines("resultCode", "Refused", "Error", "Cancelled")...),
 		ErrorSigns: []ErrorSign{ // as its API describes RequestedTestErrorResponseCode
 			{Header: "Transient-Error", Value: "true", Means: Rejected},
 			{Path: "errorCode", Means: Unknown, Final: true}, // its own error, and not that of a gateway
@@ -108,11 +108,11 @@ func Braintree() Profile {
 	return Profile{
 		Name: "braintree", Field: "apiRequestKey", Form: UUIDForm, MaxBytes: maxUUID,
 		Replay: CurrentState, RemembersErrors: Yes, ComparesParameters: Yes,
-		Signs: []Sign{
+		Signs: append([]Sign{
 			{http.StatusOK, class, "AUTHENTICATION", Rejected},
 			{http.StatusOK, class, "AUTHORIZATION", Rejected},
 			{http.StatusOK, "errors.message", "", Unknown},
-		},
+		}, declines("data.*.transaction.status", "PROCESSOR_DECLINED", "GATEWAY_REJECTED", "FAILED")...),
 		Decline: "200 with status PROCESSOR_DECLINED, GATEWAY_REJECTED or FAILED", Find: "search transactions for the reference as orderId",
 		Source: "https://developer.paypal.com/braintree/graphql/integration_guides/idempotency", SourceDate: "2026-11",
 	}
@@ -130,7 +130,7 @@ func CheckoutCom() Profile {
 			{Call: "POST /payments"}, {Call: "POST /payments/*/authorizations"}, {Call: "POST /payments/*/cancellations"}, {Call: "POST /payments/*/captures"},
 			{Call: "POST /payments/*/refunds"}, {Call: "POST /payments/*/voids"}, {Call: "POST /payment-contexts"}, {Call: "POST /transfers"},
 		},
-		Signs:   []Sign{{http.StatusConflict, "", "", InFlight}},
+		Signs:   append(declines("status", "Declined"), Sign{http.StatusConflict, "", "", InFlight}),
 		Decline: "2xx with a response_code from 20000", Find: "GET /payments?reference=",
 		Source: "https://checkout.com/docs/payments/manage-payments/retry-a-payment", SourceDate: "2026-01-07",
 	}
@@ -178,11 +178,11 @@ func Worldline() Profile {
 			{Call: "POST /payments"}, {Call: "POST /payments/*/capture"}, {Call: "POST /payments/*/cancel"}, {Call: "POST /payments/*/refund"},
 			{Call: "POST /payments/*/complete"}, {Call: "POST /payments/*/subsequent"}, {Call: "POST /payouts"},
 		},
-		Signs: []Sign{ // as in its SDKs; older ones use 1409
+		Signs: append([]Sign{ // as in its SDKs; older ones use 1409
 			{http.StatusConflict, "errors.errorCode", "30001002", InFlight},
 			{http.StatusConflict, "errors.errorCode", "1409", InFlight},
 			{http.StatusConflict, "errors.code", "1409", InFlight},
-		},
+		}, declines("payment.status", "REJECTED")...),
 		ErrorSigns: []ErrorSign{{Status: http.StatusConflict, Path: "errors.errorCode", Means: Unknown, Final: true}},
 		Decline:    "402; read the status of a 201, too", Find: "its webhooks have the reference as merchantReference",
 		Source: "https://docs.direct.worldline-solutions.com/integration/api-developer-guide/idempotent-requests", SourceDate: "2026-11",
@@ -198,6 +198,7 @@ func Mangopay() Profile {
 		Window:  day, Margin: time.Hour,
 		Replay: Conflict, KeepsFailures: Yes, RemembersErrors: Yes,
 		Recall:  &Recall{Path: "/*/*/responses/{key}", Status: "StatusCode", Body: "Resource"},
+		Signs:   declines("Status", "FAILED"),
 		Decline: "200; Status is FAILED, at once or later", Find: "GET /v2.01/{ClientId}/responses/{key}, for 24 hours",
 		Source: "https://docs.mangopay.com/api-reference/overview/idempotency", SourceDate: "2026-11",
 	}
@@ -210,10 +211,10 @@ func TrueLayer() Profile {
 		Name: "truelayer", Header: "Idempotency-Key", Form: UUIDForm, MaxBytes: maxUUID,
 		Window: 30 * day, Margin: time.Hour, // older sources say 6 hours
 		Replay: OriginalAnswer, KeepsFailures: Yes, RemembersErrors: Yes, ComparesParameters: Yes,
-		Signs: []Sign{
+		Signs: append([]Sign{
 			{http.StatusConflict, "", "", InFlight},
 			{http.StatusUnprocessableEntity, "", "", Mismatch},
-		},
+		}, declines("status", "failed")...),
 		ErrorSigns: []ErrorSign{{Header: "Tl-Should-Retry", Value: "false", Means: Unknown, Final: true}},
 		Decline:    "2xx; the status is failed, at once or later", Find: "its webhooks have the reference, if it is in metadata",
 		Source: "https://docs.truelayer.com/docs/add-idempotency-to-your-payments-requests", SourceDate: "2026-06-02",
@@ -227,6 +228,7 @@ func Qonto() Profile {
 		Name: "qonto", Header: "X-Qonto-Idempotency-Key", Form: UUIDForm, MaxBytes: maxUUID,
 		Window: 30 * time.Minute, Margin: 5 * time.Minute,
 		Replay: OriginalAnswer, KeepsFailures: No, RemembersErrors: No, ComparesParameters: No,
+		Signs:   declines("transfer.status", "declined"),
 		Decline: "2xx; the status is declined later", Find: "GET /v2/sepa/transfers has the reference",
 		Source: "https://docs.qonto.com/get-started/general/idempotent-requests", SourceDate: "2026-11",
 	}

@@ -2,6 +2,7 @@ package provider
 
 import (
 	"net/http"
+	"slices"
 	"time"
 )
 
@@ -10,6 +11,8 @@ func PayPalOrdersV2() Profile {
 	profile := payPal("paypal-orders-v2", 6*time.Hour, 30*time.Minute)
 	profile.Unrepeatable = []string{"POST /orders/*/confirm-payment-source", "POST /orders/*/track"}
 	profile.Decline = "422 such as INSTRUMENT_DECLINED, or 2xx with a payment that is DECLINED, DENIED or FAILED"
+	profile.Signs = slices.Concat(profile.Signs,
+		declines("purchase_units.payments.captures.status", "DECLINED", "FAILED"), declines("purchase_units.payments.authorizations.status", "DENIED"))
 	return profile
 }
 
@@ -34,6 +37,7 @@ func PayPalPaymentsV1() Profile {
 		{Call: "PATCH /v1/payments/payment/*"}, // sets values, and has no key
 	}
 	profile.Decline = "400 INSTRUMENT_DECLINED, or 2xx with state failed or denied"
+	profile.Signs = append(profile.Signs, declines("state", "failed", "denied")...)
 	return profile
 }
 
@@ -41,6 +45,7 @@ func PayPalPaymentsV1() Profile {
 func PayPalPaymentsV2() Profile {
 	profile := payPal("paypal-payments-v2", 45*day, time.Hour)
 	profile.Decline = "422 such as TRANSACTION_REFUSED, or 201 with status DECLINED, DENIED or FAILED"
+	profile.Signs = append(profile.Signs, declines("status", "DECLINED", "DENIED", "FAILED")...)
 	return profile
 }
 
@@ -58,6 +63,7 @@ func PayPalPayouts() Profile {
 	profile.Signs = append(profile.Signs,
 		Sign{http.StatusBadRequest, "name", "VALIDATION_ERROR", Rejected}, // of that field, too
 		Sign{http.StatusBadRequest, "details.field", "SENDER_BATCH_ID", Replayed},
+		Sign{http.StatusCreated, "batch_header.batch_status", "DENIED", Failed},
 	)
 	return profile
 }
@@ -66,6 +72,7 @@ func PayPalPayouts() Profile {
 func PayPalSubscriptions() Profile {
 	profile := payPal("paypal-subscriptions", 3*day, time.Hour)
 	profile.Decline = "2xx; a transaction is DECLINED, at once or later"
+	profile.Signs = append(profile.Signs, declines("status", "DECLINED")...)
 	profile.Find = "GET /v1/billing/subscriptions/{id}/transactions lists the payments of a subscription"
 	return profile
 }

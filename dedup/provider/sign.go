@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -14,13 +15,27 @@ import (
 type Sign struct {
 	// Status is the HTTP status. Required.
 	Status int
-	// Path is the dotted path of the value, such as "errors.reason". It searches every element of a list. If empty,
-	// the status alone matches.
+	// Path is the dotted path of the value, such as "errors.reason". It searches every element of a list, and * stands for
+	// every member of an object. With a 2xx Status and the outcome Failed, all of them must have the value: a part of the call may have
+	// taken effect otherwise. If empty, the status alone matches.
 	Path string
 	// Value is the value to match. Empty matches any.
 	Value string
 	// Means is the outcome of a matching answer. Required.
 	Means Outcome
+}
+
+// isDecline reports whether the sign takes an answer with a status of success for a failure.
+func (s Sign) isDecline() bool { return s.Means == Failed && byStatus(s.Status) == Completed }
+
+// declines returns the signs of a decline that has a status of success, and one of the values at path.
+func declines(path string, values ...string) (signs []Sign) {
+	for _, status := range []int{http.StatusOK, http.StatusCreated} {
+		for _, value := range values {
+			signs = append(signs, Sign{status, path, value, Failed})
+		}
+	}
+	return signs
 }
 
 func (s Sign) validate() error {
@@ -71,7 +86,7 @@ func (s ErrorSign) isFor(status int) bool {
 
 func (s ErrorSign) fits(header http.Header, document any) bool {
 	if s.Path != "" {
-		return holds(document, strings.Split(s.Path, "."), s.Value)
+		return holds(document, strings.Split(s.Path, "."), s.Value, false)
 	}
 	said := header.Get(s.Header)
 	return said != "" && (s.Value == "" || strings.EqualFold(said, s.Value))
@@ -96,9 +111,9 @@ func (p Profile) classify(status int, header http.Header, body []byte) (outcome 
 		case sign.Status != status:
 		case sign.Path == "":
 			return sign.Means, false
-		case malformed:
+		case malformed && !sign.isDecline():
 			return Unknown, false
-		case holds(document, strings.Split(sign.Path, "."), sign.Value):
+		case holds(document, strings.Split(sign.Path, "."), sign.Value, sign.isDecline()):
 			return sign.Means, false
 		}
 	}
@@ -154,16 +169,23 @@ func readJSON(body []byte, into *any) bool {
 	return decoder.Decode(into) == nil
 }
 
-func holds(document any, path []string, value string) bool {
+// holds reports whether the value is at path: in any element of a list, or with inAll in each.
+func holds(document any, path []string, value string, inAll bool) bool {
 	switch at := document.(type) {
 	case []any:
-		return slices.ContainsFunc(at, func(element any) bool { return holds(element, path, value) })
+		if inAll {
+			return len(at) > 0 && !slices.ContainsFunc(at, func(element any) bool { return !holds(element, path, value, inAll) })
+		}
+		return slices.ContainsFunc(at, func(element any) bool { return holds(element, path, value, inAll) })
 	case map[string]any:
 		if len(path) == 0 {
 			return value == ""
 		}
+		if path[0] == "*" {
+			return holds(slices.Collect(maps.Values(at)), path[1:], value, inAll)
+		}
 		next, there := at[path[0]]
-		return there && holds(next, path[1:], value)
+		return there && holds(next, path[1:], value, inAll)
 	case nil:
 		return false
 	}

@@ -12,6 +12,8 @@ type tally struct {
 	mu    sync.Mutex // guards the rest
 	calls map[callID]Entry
 	last  reply
+	// taken has the requests that are under way, or whose success the handler has seen.
+	taken map[callID][32]byte
 }
 
 // reply is the result of a try.
@@ -22,13 +24,36 @@ type reply struct {
 	delay time.Duration
 	// cause is what the SDK's error does not say: why the call was not made, or why another is of no use.
 	cause error
+	// knewKey means that the provider has had the key before, from another request than this try's.
+	knewKey bool
 }
 
 type callID struct{ provider, step, operation string }
 
 func (c Call) id() callID { return callID{c.Provider, c.Step, c.Operation} }
 
-func newTally() *tally { return &tally{calls: make(map[callID]Entry)} }
+func newTally() *tally {
+	return &tally{calls: make(map[callID]Entry), taken: make(map[callID][32]byte)}
+}
+
+// take reports whether a request is the run's first of its kind, or a retry. Otherwise it is a second call that equals the first.
+// isNew means that the caller must leave the call unless it succeeds.
+func (t *tally) take(call Call, request [32]byte) (allowed, isNew bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	earlier, isTaken := t.taken[call.id()]
+	if !isTaken {
+		t.taken[call.id()] = request
+	}
+	return !isTaken || earlier != request, !isTaken
+}
+
+// leave makes the next equal request count as a retry.
+func (t *tally) leave(call Call) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.taken, call.id())
+}
 
 // open records a try. request is the digest of its parameters, without the caller.
 func (t *tally) open(call Call, request [32]byte) {
@@ -54,6 +79,9 @@ func (t *tally) close(call Call, said reply) {
 	defer t.mu.Unlock()
 	t.calls[call.id()] = t.calls[call.id()].Close(said.outcome)
 	t.last = said
+	if !said.outcome.tookEffect() {
+		delete(t.taken, call.id())
+	}
 }
 
 // refuse records that the ledger refused a call. An earlier run's try may then have taken effect.

@@ -33,8 +33,8 @@ type TransportConfig struct {
 	// Parameters returns the values that must be equal on every try. Use body, since req.Body is already consumed.
 	// Defaults to method, path, query and body, ignoring the order of JSON members and form fields. Set it if the SDK
 	// sends times, its own version, or values that could be guessed from a digest. The account that a request names
-	// is always compared, as are its credentials, except for a token that the transport has not seen issued. The
-	// consumer warns of such a token unless Parameters is set, which should then name the account.
+	// is always compared, as are its credentials, except for a token that the transport has not seen issued. Such a
+	// token is compared itself unless Parameters is set, which should then name the account.
 	Parameters func(req *http.Request, body []byte) (map[string]dedup.Value, error)
 	// SameAccount lists API keys, passwords or OAuth client IDs that belong to one account. A call that was made with one of
 	// them may be retried with another, so list the old and the new key when you rotate. Don't list keys of different
@@ -197,22 +197,29 @@ func (t *Transport) send(ctx context.Context, call *http.Request, profile Profil
 	}
 	outcome, final := profile.classify(answer.StatusCode, answer.Header, profile.peek(answer))
 	outcome = seen.outcome(outcome, attempt.once)
+	isReplay := outcome == Replayed || outcome == Mismatch || profile.ReplayHeader != "" && answer.Header.Get(profile.ReplayHeader) != ""
 	if profile.Recall != nil && answer.StatusCode == http.StatusConflict && !outcome.Settled() {
 		readAhead(answer) // which frees its connection: there may be no other
 		if first := t.recall(call, attempt.Key()); first != nil {
 			_ = answer.Body.Close()
 			answer, outcome = first, replayed(profile.Classify(first.StatusCode, first.Header, profile.peek(first)))
-			final = outcome == Unknown
+			final, isReplay = outcome == Unknown, true
 		}
 	}
 	if outcome == Replayed && foreign {
-		outcome = Unknown
+		outcome, isReplay = Unknown, false
 	}
-	said := reply{outcome: outcome, delay: retryAfter(answer.Header)}
+	said := reply{outcome: outcome, delay: retryAfter(answer.Header), knewKey: isReplay && seen.written.Load() <= 1}
 	if final {
 		said.cause = profile.withFind(ErrFinalError)
 	}
-	_ = attempt.end(ctx, said)
+	if err := attempt.end(ctx, said); errors.Is(err, errKnownKey) {
+		_ = answer.Body.Close()
+		return nil, err
+	}
+	if outcome.tookEffect() && answer.Body != nil {
+		answer.Body = answerBody{answer.Body, attempt}
+	}
 	return answer, nil
 }
 

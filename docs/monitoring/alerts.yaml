@@ -469,3 +469,12 @@ groups:
           summary: 'On average {{ $value | printf "%.0f" }} messages are waiting for a database connection in {{ $labels.instance }}'
           description: 'Their ack deadline is running. Enlarge the pool or lower the concurrency; `oncebox doctor` compares the two.'
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#pool-exhausted
+
+      - alert: OnceboxWebhooksRefused
+        expr: sum without (instance, pod) (increase(oncebox_webhook_requests_total{status=~"401|413"}[15m])) > 0
+        for: 15m
+        labels: {severity: warn}
+        annotations:
+          summary: 'Webhooks of {{ $labels.sender }} are refused with status {{ $labels.status }}'
+          description: 'Their events are lost when the sender gives up. For 401, check the secret and the clock. For 413, raise MaxBodyBytes.'
+          runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#refused-webhooks

@@ -416,6 +416,16 @@ tests:
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxPoolExhausted", severity="warn", alertstate="firing"})', eval_time: 4m, exp_samples: []}
       - {expr: 'count by (job) (ALERTS{alertname="OnceboxPoolExhausted", severity="warn", alertstate="firing"})', eval_time: 12m, exp_samples: [{labels: '{job="over"}', value: 1}]}
 
+  - name: OnceboxWebhooksRefused, warn
+    interval: 1m
+    input_series:
+      - {series: 'oncebox_webhook_requests_total{job="over", sender="stripe", status="401"}', values: '0+1x60'}
+      - {series: 'oncebox_webhook_requests_total{job="below", sender="stripe", status="401"}', values: '0 1x59'}
+      - {series: 'oncebox_webhook_requests_total{job="below", sender="stripe", status="200"}', values: '0+9x60'}
+    promql_expr_test:
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxWebhooksRefused", severity="warn", alertstate="firing"})', eval_time: 14m, exp_samples: []}
+      - {expr: 'count by (job) (ALERTS{alertname="OnceboxWebhooksRefused", severity="warn", alertstate="firing"})', eval_time: 17m, exp_samples: [{labels: '{job="over"}', value: 1}]}
+
   # Metrics arrive for 15 minutes, then stop.
   - name: OnceboxSilent, page
     interval: 1m

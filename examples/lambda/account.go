@@ -41,7 +41,7 @@ func (a *account) create(ctx context.Context) error {
 		"AWS_ACCESS_KEY_ID=dummy", "AWS_SECRET_ACCESS_KEY=dummy", "AWS_EC2_METADATA_DISABLED=true",
 		"AWS_CONFIG_FILE=" + os.DevNull, "AWS_SHARED_CREDENTIALS_FILE=" + os.DevNull,
 	}
-	a.db = sdk.New(sdk.Options{BaseEndpoint: &tables.Endpoint, Region: tables.Region, Credentials: client.Options().Credentials})
+	a.db = sdk.New(sdk.Options{BaseEndpoint: &tables.Endpoint, Region: tables.Region, Credentials: client.Options().Credentials}, dynamodb.Guard)
 	return a.deploy(ctx, client)
 }
 

@@ -380,6 +380,13 @@ func (s faultyStore) AppliedVersion(ctx context.Context, entity [16]byte) (int64
 	return askTwo(ctx, s.p, "Versioned.AppliedVersion", reads, func() (int64, bool, error) { return s.Store.AppliedVersion(ctx, entity) })
 }
 
+func (s faultyStore) SwapCaller(ctx context.Context, claim store.Claim, former, next string) (string, store.Turn, error) {
+	if s.p.overlaps {
+		return next, store.Turn{}, nil
+	}
+	return askTwo(ctx, s.p, "Versioned.SwapCaller", writes, func() (string, store.Turn, error) { return s.Store.SwapCaller(ctx, claim, former, next) })
+}
+
 func (s faultyStore) NoteStale(ctx context.Context, claim store.Claim) error {
 	return s.p.send(ctx, "Staleness.NoteStale", writes, func() error { return s.Store.NoteStale(ctx, claim) })
 }

@@ -259,6 +259,7 @@ func TestLeased_WithoutRoomForItsCallGivesItsLeaseBack(t *testing.T) {
 
 func TestLeased_VersionThatIsOvertakenDuringItsCallIsNotBooked(t *testing.T) {
 	simulated(t, leased, func(b *bed) {
+		b.overlaps = true
 		b.send(message{id: "old", version: 1, ends: unknown, first: func(context.Context, *process) error { return b.try(message{id: "new", version: 2}) }})
 		b.judge()
 		require.True(b.t, parked.IsSuperseded(b.letters()[0].Reason))

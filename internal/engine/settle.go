@@ -64,7 +64,7 @@ func (unresolvedError) Unwrap() error   { return ErrUnresolved }
 
 // unresolved returns the error for a parked record with this reason.
 func unresolved(reason string) error {
-	if parked.IsUnbooked(reason) || parked.IsSuperseded(reason) || parked.IsRestored(reason) {
+	if parked.IsUnbooked(reason) || parked.IsSuperseded(reason) || parked.IsRestored(reason) || parked.IsForOperator(reason) {
 		return unresolvedError(reason)
 	}
 	return ErrUnresolved
@@ -125,7 +125,7 @@ func (l *Leased) settleFailure(ctx context.Context, e *leasedDelivery, o *owned,
 	case class == dedup.ClassInfrastructure:
 		event.Kind = EventUnavailable
 	}
-	release := store.Release{Repeatable: harmless, Counted: event.Class.Counted(), Reason: err.Error() + e.cleared}
+	release := store.Release{Repeatable: harmless, Counted: event.Class.Counted(), Reason: l.storedText(err.Error()) + e.cleared}
 	if e.repeatsLost && dedup.HadNoEffect(err) && !seen.unsettled { // as a refund that has met its charge; a restore would hold it again
 		release.Repeatable, release.Reason = true, store.Repeated
 	}
@@ -148,7 +148,7 @@ func (l *Leased) bury(ctx context.Context, e *leasedDelivery, o *owned, event Ev
 	}
 	if settleErr := l.settle(ctx, o, ending, write); settleErr != nil {
 		event.Kind = EventUnavailable
-		_ = l.release(ctx, o, store.Release{Counted: true, Reason: err.Error()}) // else the lease runs out
+		_ = l.release(ctx, o, store.Release{Counted: true, Reason: l.storedText(err.Error())}) // else the lease runs out
 		return l.retryLater(ctx, e.delivery, event, errors.Join(err, settleErr))
 	}
 	failpoint.Hit(failpoint.Settled)

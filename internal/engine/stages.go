@@ -71,6 +71,10 @@ func allStages() []stage {
 			batch:  (*Transactional).deferAndGoOn,
 			leased: (*Leased).endIfOutOfTurn,
 		},
+		{ // A call for another version of its entity is under way.
+			when:   afterClaim,
+			leased: (*Leased).giveBackIfEntityBusy,
+		},
 		{ // The message may have killed a process, so its run must be marked. A lease is such a mark; see awaitsSuspectLock.
 			when:   afterClaim,
 			holds:  (*Transactional).anyUnmarked,

@@ -133,7 +133,7 @@ func (c *Core) reused(d *delivery) error {
 	switch {
 	case d.kind.clash:
 		return errOtherType
-	case d.kind.name != "" && d.kind.hook == NoHook && !c.config.Selects:
+	case (d.kind.name != "" || !d.isCall() && d.message.AroundProcessor) && d.kind.hook == NoHook && !c.config.Selects:
 		return errMaybeIgnored
 	}
 	return ErrKeyReused
@@ -151,9 +151,8 @@ func (c *Core) decide(ctx context.Context, d *delivery, held dedup.Record, now t
 		if verdict == dedup.KeyReused && hadFingerprint(ctx, d, held.Fingerprint) {
 			verdict = dedup.Decide(held, dedup.Fingerprint{}, now)
 		}
-		if verdict == dedup.Replay && !d.isCall() && d.message.AroundProcessor && !d.claim.Fingerprint.Declared() {
-			c.LogFault(ctx, slog.LevelWarn, "message is acked as a duplicate, and may be of another type: its metadata has no name", "claim", d.claim.ID.String(),
-				"next", typeAdvice)
+		if verdict == dedup.Replay && !d.isCall() && d.message.AroundProcessor { // without a name, it may be of another type than the first
+			return dedup.KeyReused
 		}
 		return verdict
 	}
@@ -175,7 +174,6 @@ func (c *Core) decide(ctx context.Context, d *delivery, held dedup.Record, now t
 	k.clash = both && mine.typ != theirs.typ && !d.isSameType(theirs)
 	switch {
 	case k.clash:
-		c.LogFault(ctx, slog.LevelWarn, "messages of different types have the same key: only the first is handled", "next", typeAdvice)
 		return dedup.KeyReused
 	case k.hook == CommandHook && isOfName(held.Fingerprint, "command", k.name):
 		return dedup.Decide(held, dedup.Fingerprint{}, now) // it was stored without Config.Fingerprint
@@ -188,7 +186,7 @@ func (c *Core) decide(ctx context.Context, d *delivery, held dedup.Record, now t
 	case otherHandler && (k.hook != NoHook || c.recordsHandler(d)):
 		c.LogFault(ctx, slog.LevelWarn, "message is acked as a duplicate of one that another handler has handled", "claim", d.claim.ID.String(),
 			"next", renameAdvice)
-	case !typed && (k.hook == GroupHook || k.hook == CommandHook || !d.isCall() && d.message.AroundProcessor):
+	case !typed && (k.hook == GroupHook || k.hook == CommandHook):
 		c.LogFault(ctx, slog.LevelWarn, "message is acked as a duplicate, but its claim does not say which type it was for", "claim", d.claim.ID.String(),
 			"next", "such claims are from an earlier release or from Forestall; if several types share a key, check that this message was handled")
 	}

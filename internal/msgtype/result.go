@@ -4,6 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+
+	"github.com/oncebox/oncebox/internal/stored/roundtrip"
+	"github.com/oncebox/oncebox/internal/text/mistake"
 )
 
 // The result of a saga's command is encoded like a message of its type, but has neither a key nor an envelope.
@@ -30,6 +33,26 @@ func EncodeResult[R any](all *Registry, result R) ([]byte, error) {
 }
 
 const null = "null"
+
+// isPlainJSON reports whether package json encodes and decodes the type.
+func (k *Type) isPlainJSON() bool { return k.ownDecode == nil && !k.generated }
+
+// CheckResultType refuses a type of results that can't be read back.
+func (all *Registry) CheckResultType(t reflect.Type) error {
+	if !all.Of(t).isPlainJSON() {
+		return nil
+	}
+	return roundtrip.CheckType(t)
+}
+
+// CheckResult refuses a result that its saga and its compensation would not get as it is.
+func CheckResult[R any](all *Registry, result R, encoded []byte) error {
+	if all.Of(reflect.TypeFor[R]()).isPlainJSON() {
+		return mistake.Within("result", roundtrip.Check(result, encoded))
+	}
+	_, err := DecodeResult[R](all, encoded)
+	return err
+}
 
 // DecodeResult returns the result in a payload, which may be empty only if [NeedsPayload] is false.
 func DecodeResult[R any](all *Registry, payload []byte) (result R, err error) {

@@ -41,9 +41,6 @@ func Of(pool *pgxpool.Pool) Offer {
 	return offer
 }
 
-// Shard is the key of a context value: the name of the database that package shards runs a program for.
-type Shard struct{}
-
 var addresses sync.Map // of *Offer, by address
 
 // Announce makes an address carry offer until withdraw is called. A service opens its store before it has a context.

@@ -8,6 +8,7 @@
 //	reconciled   reconciled.go    what exports have shown           oncebox reconcile                          operators, alerts                <= 256 KiB
 //	lifecycle    lifecycle.go     pauses and rebuilds               operators; the start of a rebuild          each process, when it changes    ~ 100 B a pause
 //	traffic      traffic.go       the counts of the last hour       a busy process, every 10 s                 the console                      <= 64 KiB
+//	parts        parts.go         names without a contract          a start, after a change                    starts                           by names
 //	standing C   standing.go      where consumer C stands           a process of C, every 15 to 60 s           timeouts of sagas, operators     ~ 1 KiB
 //	outset C     deployment       where consumer C began            its first start                            later starts                     by partitions
 //	loop C       consumer         how C has run with Deliver        its first message, after a change          the same, and starts             by topics

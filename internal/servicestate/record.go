@@ -23,6 +23,7 @@ const (
 	NameRelays     = " relays"
 	NameScheduled  = " scheduled"
 	NameTraffic    = " traffic"
+	NameParts      = " parts"
 	NameOutset     = " outset "
 	NameStanding   = " standing "
 	NameLoop       = " loop "
@@ -38,6 +39,7 @@ var subjects = map[string]string{
 	NameOutbox:     "the outbox's broker",
 	NameRelays:     "where the relays publish",
 	NameScheduled:  "the last scheduled call",
+	NameParts:      "the names of endpoints, webhooks, jobs and performers",
 	NameTraffic:    "the last hour's traffic",
 }
 

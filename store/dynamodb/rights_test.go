@@ -34,7 +34,7 @@ func inManual(t *testing.T, word string) string {
 
 // refusing returns a store on the bed's table, whose requests for some operations get this answer.
 func (b *bed) refusing(status int, body string, operations ...string) *dynamodb.Store {
-	st, err := dynamodb.New(connect(b.t, b.wire, func(o *sdk.Options) {
+	st, err := dynamodb.New(connect(b.t, b.wire, dynamodb.Guard, func(o *sdk.Options) {
 		o.HTTPClient = smithyhttp.ClientDoFunc(func(request *http.Request) (*http.Response, error) {
 			if _, operation, _ := strings.Cut(request.Header.Get("X-Amz-Target"), "."); slices.Contains(operations, operation) {
 				return &http.Response{StatusCode: status, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(body)), Request: request}, nil

@@ -111,6 +111,8 @@ func New(client *sdk.Client, config Config) (*Store, error) {
 	err := errors.Join(config.validate(), shared.Validate())
 	if client == nil {
 		err = errors.Join(errors.New("client: missing"), err)
+	} else if !isGuarded(client) {
+		err = errors.Join(errors.New("client: has no Guard, so a retry could repeat a handler's write; make it with NewFromConfig(config, dynamodb.Guard)"), err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("new store: %w", err)

@@ -235,6 +235,12 @@ func TestAdd_CopiesWhatTheHandlerChangesLater(t *testing.T) {
 	b.booked("one", "two")
 }
 
+func TestNew_RefusesAClientWithoutGuard(t *testing.T) {
+	t.Parallel()
+	_, err := dynamodb.New(sdk.New(sdk.Options{}), dynamodb.Config{})
+	require.ErrorContains(t, err, "dynamodb.Guard")
+}
+
 func TestGuard_StopsWritesBesideTheTransaction(t *testing.T) {
 	t.Parallel()
 	b := open(t, dynamodb.Config{})

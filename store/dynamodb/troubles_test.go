@@ -33,7 +33,7 @@ func (r rightless) Do(request *http.Request) (*http.Response, error) {
 
 func (b *bed) troubles() storetest.Troubles {
 	on := func(t *testing.T, table string, more ...func(*sdk.Options)) storetest.Backend {
-		st, err := dynamodb.New(connect(t, b.wire, more...), dynamodb.Config{Table: table})
+		st, err := dynamodb.New(connect(t, b.wire, append(more, dynamodb.Guard)...), dynamodb.Config{Table: table})
 		require.NoError(t, err)
 		write := func(ctx context.Context, value string) error { return dynamodb.Add(ctx, b.entry(value)) }
 		return storetest.Backend{Inbox: st, Records: st, Write: write, Read: b.another().read}

@@ -62,11 +62,11 @@ func AddSeen(ctx context.Context, actions ...types.TransactWriteItem) error {
 	return (&Tx{unit}).AddSeen(actions...)
 }
 
-// Guard is an option for a client, as in dynamodb.NewFromConfig(config, Guard). A write with the context of a transaction would
+// Guard is an option that a store requires of its client, as in dynamodb.NewFromConfig(config, Guard). A write with the context of a transaction would
 // happen again with each retry. The client refuses it before it is sent, and the transaction can't commit. It can't see a write
 // with another context.
 func Guard(options *sdk.Options) {
-	guard := middleware.InitializeMiddlewareFunc("oncebox.Guard", func(ctx context.Context, in middleware.InitializeInput, next middleware.InitializeHandler) (
+	guard := middleware.InitializeMiddlewareFunc(guardID, func(ctx context.Context, in middleware.InitializeInput, next middleware.InitializeHandler) (
 		out middleware.InitializeOutput, _ middleware.Metadata, _ error,
 	) {
 		if unit, _ := items.UnitFrom(ctx); unit != nil && isWrite(in.Parameters) {
@@ -80,6 +80,17 @@ func Guard(options *sdk.Options) {
 			return nil
 		}
 		return stack.Initialize.Add(guard, middleware.Before)
+	})
+}
+
+const guardID = "oncebox.Guard"
+
+func isGuarded(client *sdk.Client) bool {
+	return slices.ContainsFunc(client.Options().APIOptions, func(apply func(*middleware.Stack) error) bool {
+		stack := middleware.NewStack("", nil)
+		_ = apply(stack) // another option may need the steps of an operation
+		_, has := stack.Initialize.Get(guardID)
+		return has
 	})
 }
 

@@ -34,6 +34,7 @@ type flow struct {
 	runs     map[dedup.ClaimID]run
 
 	consumers map[[16]byte]string // by entity
+	callers   map[[16]byte]string // by entity
 	stale     map[[16]byte]store.StaleEntity
 }
 
@@ -41,7 +42,7 @@ func newFlow() flow {
 	return flow{
 		lanes: make(map[[16]byte][]*deferred), tended: make(map[source]time.Time), versions: make(map[[16]byte]int64),
 		entities: make(map[[16]byte]chan struct{}), runs: make(map[dedup.ClaimID]run),
-		consumers: make(map[[16]byte]string), stale: make(map[[16]byte]store.StaleEntity),
+		consumers: make(map[[16]byte]string), callers: make(map[[16]byte]string), stale: make(map[[16]byte]store.StaleEntity),
 	}
 }
 
@@ -354,6 +355,17 @@ func (s *Store) AppliedVersion(_ context.Context, entity [16]byte) (version int6
 	defer s.mu.Unlock()
 	version, has = s.flow.versions[entity]
 	return version, has, nil
+}
+
+// SwapCaller changes the caller of an entity; see [store.Versioned].
+func (s *Store) SwapCaller(_ context.Context, claim store.Claim, former, next string) (caller string, turn store.Turn, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if caller = s.flow.callers[claim.Entity]; caller == "" || caller == former {
+		caller, s.flow.callers[claim.Entity] = next, next
+	}
+	applied, has := s.flow.versions[claim.Entity]
+	return caller, store.Turn{Stale: has && applied > claim.Version}, nil
 }
 
 // run is the mark of a claim.

@@ -206,7 +206,7 @@ func (s *Store) sagaOf(d sagaDoc) *rules.Saga {
 		},
 		ID: dedup.ClaimID(d.ID), Name: d.Name, Definition: d.Definition, Key: dedup.Key{Scope: string(d.Scope), ID: string(d.Key)},
 		Fingerprint: fingerprintOf(d.Fingerprint), Headers: d.Headers.asMap(), Version: d.Version, Reason: string(d.Reason),
-		CreatedAt: d.CreatedAt.time(), ChangedAt: d.ChangedAt.time(), EndedAt: d.EndedAt.time(),
+		CreatedAt: d.CreatedAt.time(), ChangedAt: d.ChangedAt.time(), EndedAt: d.EndedAt.time(), Namespace: s.namespace(),
 	}}
 	if one.Data, one.Unreadable = seal.OpenData(s.keys, d.ID, []byte(d.Data)); one.Unreadable != nil {
 		one.Data = []byte(d.Data)

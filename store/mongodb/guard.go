@@ -25,7 +25,7 @@ type guardedKey struct{}
 // commitsKey holds a counter of the commands that one commit takes.
 type commitsKey struct{}
 
-// Guard makes a client stop a write that a handler sends with its context but in a session of its own, as WithTransaction
+// Guard is required of a store's client. It makes the client stop a write that a handler sends with its context but in a session of its own, as WithTransaction
 // does. Such a write would commit by itself, and again with each retry. The run fails instead, with an error that says so.
 // It also fails a run in which a write has failed, even if the handler flattens or ignores the error.
 // With loadBalanced, where each transaction holds a connection, the pool gets no limit unless the options set one.
@@ -83,7 +83,7 @@ func writesItsResult(aggregate bson.Raw) bool {
 // guardedHandler returns the context of the running handler that ctx is derived from, or nil.
 func guardedHandler(ctx context.Context) *handlerContext {
 	handler, _ := ctx.Value(memberKey{}).(*handlerContext)
-	if handler == nil || handler.stop == nil || handler.of.closed.Load() {
+	if handler == nil || handler.of.closed.Load() {
 		return nil
 	}
 	return handler
@@ -128,21 +128,13 @@ func watchPool(client *options.ClientOptions) *guard {
 }
 
 func (g *guard) hadNoConnectionSince(since time.Time) bool {
-	if g == nil {
-		return false
-	}
 	at := g.unconnected.Load()
 	return at != nil && !at.Before(since)
 }
 
-// warnOfClient names what is unsafe about the store's client, which has been greeted.
-func (s *Store) warnOfClient(ctx context.Context) {
-	switch g := s.guard.Load(); {
-	case g == nil:
-		s.config.Logger.WarnContext(ctx, "MongoDB client has no Guard",
-			"risk", "a refused write whose error a handler ignores is lost, and a write in its WithTransaction is repeated",
-			"next", "use mongodb.Connect, or give the client's options to mongodb.Guard last")
-	case g.pinnedPool > 0:
+// warnOfPinnedPool is for a client that has been greeted.
+func (s *Store) warnOfPinnedPool(ctx context.Context) {
+	if g := s.guard.Load(); g.pinnedPool > 0 {
 		s.config.Logger.WarnContext(ctx, "with loadBalanced, each transaction holds a connection of a limited pool", "max_pool_size", g.pinnedPool,
 			"risk", "handlers that hold all connections stall, and their process is taken for dead",
 			"next", "remove maxPoolSize, or keep it above twice the number of handlers that run at once")

@@ -67,9 +67,9 @@ func (b bed) inOwnTransaction(ctx context.Context, run func(ctx context.Context)
 	})
 }
 
-// on returns a store in the same database, through a client of its own that has no guard.
+// on returns a store in the same database, through a client of its own.
 func (b bed) on(with *options.ClientOptions) bed {
-	return bedIn(b.t, connect(b.t, with).Database(b.db.Name()), mongodb.Config{})
+	return bedIn(b.t, connect(b.t, mongodb.Guard(with)).Database(b.db.Name()), mongodb.Config{})
 }
 
 func TestHandler_ItsOwnFaultsAreCountedAndHaveNoEffect(t *testing.T) {
@@ -158,23 +158,6 @@ func TestHandler_AQueryThatOutlastsItsTimeoutIsCounted(t *testing.T) {
 	require.Positive(t, outlasted)
 	require.GreaterOrEqual(t, letters[0].Attempts, max(3, outlasted), "each of them is counted")
 	require.Empty(t, b.books())
-}
-
-func TestHandler_WithoutAGuardItsOwnSessionIsStillTold(t *testing.T) {
-	t.Parallel()
-	b := replicaSet.bed(t).on(replicaSet.options(t))
-	require.Contains(t, b.buries(consumer.Config{}, func(ctx context.Context) error {
-		return b.inOwnTransaction(ctx, func(ctx context.Context) error { return b.Append(ctx, store.Message{Topic: "t"}) })
-	}), "session of its own")
-
-	var logged bytes.Buffer
-	config := consumer.Config{Logger: slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))}
-	require.NoError(t, b.deliverer(config, func(ctx context.Context) error { return b.book(ctx, "inside") })("2"))
-	require.NotContains(t, logged.String(), "session of its own")
-	require.NoError(t, b.deliverer(config, func(ctx context.Context) error {
-		return b.inOwnTransaction(ctx, func(ctx context.Context) error { return b.book(ctx, "own") })
-	})("3"))
-	require.Contains(t, logged.String(), "session of its own")
 }
 
 func TestHandler_IsNotRepeatedAfterAWriteThatCouldNotBeStopped(t *testing.T) {
@@ -311,7 +294,7 @@ func TestConflicts_AreNotHiddenByWhatFailsAfterThem(t *testing.T) {
 		defer rival.Rollback(t.Context())
 		_, err := guarded.db.Collection("books").InsertOne(held, account)
 		require.NoError(t, err)
-		for name, b := range map[string]bed{"guarded": guarded, "unguarded": guarded.on(on.options(t))} {
+		for name, b := range map[string]bed{"the rival's client": guarded, "another": guarded.on(on.options(t))} {
 			shipment, err := saga.New(b.Store, saga.Definition[int]{Name: "shipment", Steps: []saga.Step[int]{
 				{Name: "pack", Do: saga.Local(func(context.Context, *int) error { return nil })},
 			}})

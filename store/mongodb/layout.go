@@ -91,6 +91,8 @@ type layoutDoc struct {
 	Origin string `bson:"origin"`
 	// Locking tells where the database has come from; see marks.go. Processes of v0.7.0 take it as the default of [Config].
 	Locking Locking `bson:"locking"`
+	// Namespace is that of all consumers and sagas. A database from v0.7.0 or earlier has none.
+	Namespace string `bson:"namespace,omitempty"`
 }
 
 var layoutID = m{"_id": "layout"}

@@ -27,7 +27,7 @@ func TestHandler_ThatLosesItsConnectionInEveryRunIsCountedFromTheFourth(t *testi
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b, runs := replicaSet.bed(t).on(mongodb.Guard(replicaSet.options(t).SetDialer(&cutter{always: true}))), 0
+			b, runs := replicaSet.bed(t).on(replicaSet.options(t).SetDialer(&cutter{always: true})), 0
 			deliver := b.deliverer(consumer.Config{}, func(ctx context.Context) error {
 				runs++
 				return handle(ctx, b)
@@ -73,7 +73,7 @@ func TestHandler_WithoutAGuardAWriteThatLosesItsConnectionTakesEffectOnce(t *tes
 func TestGuard_AnIgnoredWriteThatFindsNoServerEndsTheRun(t *testing.T) {
 	t.Parallel()
 	line, runs := new(plug), 0
-	b := replicaSet.bed(t).on(mongodb.Guard(replicaSet.options(t).SetDialer(line)))
+	b := replicaSet.bed(t).on(replicaSet.options(t).SetDialer(line))
 	b.succeedsUncounted(func(ctx context.Context) error {
 		if runs++; runs > 1 {
 			return b.book(ctx, "fragile")
@@ -128,7 +128,7 @@ func TestGuard_RepeatedKillsCostNoAttempt(t *testing.T) {
 
 func TestHandler_ThatEndsItsSessionFreesItsClaimAndSparesItsNeighbour(t *testing.T) {
 	onBoth(t, func(t *testing.T, on *servers) {
-		b := on.bed(t).on(mongodb.Guard(on.options(t)))
+		b := on.bed(t).on(on.options(t))
 		careless, ctx := b.take("careless")
 		mongo.SessionFromContext(ctx).EndSession(ctx)
 		neighbour, ctx := b.take("neighbour")

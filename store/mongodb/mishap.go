@@ -155,9 +155,9 @@ func fieldOf(of any, path ...string) reflect.Value {
 	return value
 }
 
-// spares reports whether a failure without a clear cause stays uncounted. It does so many times for a message, and whenever
+// spares reports whether a failure without a clear cause stays uncounted. It does a few times for a message, and whenever
 // another process may have taken this one for dead.
-func (w *work) spares(times int) bool {
+func (w *work) spares() bool {
 	if w.s.pulse.wasSilent(w.began) {
 		return true
 	}
@@ -166,7 +166,7 @@ func (w *work) spares(times int) bool {
 	if w.seen.doubts == 0 {
 		w.seen.doubts = w.s.doubtful.Add(w.members[0].ids.Claim, 1)
 	}
-	return w.seen.doubts <= times
+	return w.seen.doubts <= spareAborts
 }
 
 // loss says whose fault a lost connection is. The messages of a batch run alone before one is blamed.
@@ -212,26 +212,22 @@ func (w *work) outage(seen mishaps) error {
 		return w.loss()
 	case seen.write != "" && slices.Contains(codesDenied, seen.code):
 		return fmt.Errorf("%w: %w: the handler's %s was refused", store.ErrUnavailable, store.ErrNoRights, seen.write)
-	case seen.write != "" && seen.cause == byServers, w.missesCommand(), seen.cause != 0 && w.spares(spareAborts):
+	case seen.write != "" && seen.cause == byServers, w.missesCommand(), seen.cause != 0 && w.spares():
 		w.unsure = true
 		return fmt.Errorf("%w: a command of the handler has failed", store.ErrUnavailable)
 	}
 	return nil
 }
 
-// vanished says whose fault a transaction is that is gone. A failover or a kill aborts one in the same words as an ignored
-// error, which only a Guard sees. But they don't hit the next run too.
+// vanished says whose fault a transaction is that is gone. A failover or a kill does not hit the next run too.
 func (w *work) vanished(err error) error {
-	seen, times := w.mishaps(), spareAborts
-	if wasAbortedHere(err) && w.s.guard.Load() == nil {
-		times = 1
-	}
+	seen := w.mishaps()
 	switch {
 	case hasCode(err, codesTooLarge...):
 		return aborted("it is too large, or has taken too long")
 	case seen.cause == byHandler && seen.code != 0:
 		return aborted("an earlier command of the handler has failed with code %d", seen.code)
-	case seen.cause != byHandler && w.spares(times):
+	case seen.cause != byHandler && w.spares():
 		return store.ErrUnavailable
 	}
 	return aborted("an earlier command of the handler has failed, or the server has ended it")

@@ -65,7 +65,7 @@ func TestGuard_AWriteThatLosesItsConnectionTakesEffectOnce(t *testing.T) {
 	onBoth(t, func(t *testing.T, on *servers) {
 		for _, how := range []string{"repeated", "ignored", "flattened"} {
 			t.Run(how, func(t *testing.T) {
-				b := on.bed(t).on(mongodb.Guard(on.options(t).SetDialer(&cutter{arrives: how == "repeated"})))
+				b := on.bed(t).on(on.options(t).SetDialer(&cutter{arrives: how == "repeated"}))
 				b.succeedsUncounted(func(ctx context.Context) error {
 					switch err := b.book(ctx, "fragile"); {
 					case err == nil, how == "ignored":
@@ -83,35 +83,19 @@ func TestGuard_AWriteThatLosesItsConnectionTakesEffectOnce(t *testing.T) {
 // The server aborts its transactions like this when it steps down.
 func TestHandler_WhoseTransactionTheServerAbortsLosesNoAttempt(t *testing.T) {
 	t.Parallel()
-	for _, guarded := range []bool{true, false} {
-		for _, goesOn := range []bool{true, false} {
-			b, runs := replicaSet.bed(t), 0
-			if !guarded {
-				b = b.on(replicaSet.options(t))
+	for _, goesOn := range []bool{true, false} {
+		b, runs := replicaSet.bed(t), 0
+		b.succeedsUncounted(func(ctx context.Context) error {
+			err := b.book(ctx, "fragile")
+			if runs++; runs > 1 {
+				return err
 			}
-			b.succeedsUncounted(func(ctx context.Context) error {
-				err := b.book(ctx, "fragile")
-				if runs++; runs > 1 {
-					return err
-				}
-				kill := bson.M{"killSessions": bson.A{mongo.SessionFromContext(ctx).ID()}}
-				require.NoError(t, b.db.Client().Database("admin").RunCommand(t.Context(), kill).Err())
-				if goesOn {
-					return b.book(ctx, "more")
-				}
-				return nil
-			})
-		}
+			kill := bson.M{"killSessions": bson.A{mongo.SessionFromContext(ctx).ID()}}
+			require.NoError(t, b.db.Client().Database("admin").RunCommand(t.Context(), kill).Err())
+			if goesOn {
+				return b.book(ctx, "more")
+			}
+			return nil
+		})
 	}
-}
-
-func TestHandler_WithoutAGuardAnIgnoredErrorIsCountedFromItsSecondRun(t *testing.T) {
-	t.Parallel()
-	b, runs := replicaSet.bed(t).on(replicaSet.options(t)), 0
-	b.buries(consumer.Config{}, func(ctx context.Context) error {
-		runs++
-		b.abort(ctx)
-		return nil
-	})
-	require.Equal(t, 4, runs)
 }

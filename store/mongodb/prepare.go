@@ -39,6 +39,9 @@ func (s *Store) prepare(ctx context.Context) error {
 		return err
 	}
 	if layout != nil {
+		if err := s.refuseLoss(missing); err != nil {
+			return err
+		}
 		if err := s.markConsumers(ctx, *layout, missing); err != nil {
 			return fmt.Errorf("mark consumers: %w", err)
 		}
@@ -46,17 +49,22 @@ func (s *Store) prepare(ctx context.Context) error {
 	if err := s.create(ctx, missing, layout == nil); err != nil {
 		return err
 	}
-	lost := slices.DeleteFunc(missing, func(name string) bool { return name == s.c.stale.Name() }) // it has only counts
-	if layout != nil && len(lost) > 0 {
-		s.config.Logger.WarnContext(ctx, "collections were missing, and are now empty", "collections", strings.Join(lost, ", "),
-			"risk", "a message whose claim or record was lost is handled again", "next", "restore their documents, or distrust the claims as after a restore")
-	}
 	if err := s.probeTransactions(ctx); err != nil || layout != nil {
 		return err
 	}
 	origin := make([]byte, 16)
 	_, _ = rand.Read(origin) // never fails
-	return only(s.c.meta.UpdateOne(ctx, layoutID, m{"$setOnInsert": layoutDoc{layoutVersion, hex.EncodeToString(origin), LockAll}}, upsert()))
+	return only(s.c.meta.UpdateOne(ctx, layoutID, m{"$setOnInsert": layoutDoc{layoutVersion, hex.EncodeToString(origin), LockAll, rand.Text()}}, upsert()))
+}
+
+// refuseLoss refuses to make a collection anew whose documents say what has taken effect, or have yet to.
+func (s *Store) refuseLoss(missing []string) error {
+	lost := slices.DeleteFunc(slices.Clone(missing), func(name string) bool { return name == s.c.stale.Name() }) // it has only counts
+	if len(lost) == 0 {
+		return nil
+	}
+	return unfit("%w: database %s has lost %s: restore the whole database. To go on without what was lost, create each with db.createCollection, "+
+		"run `%s`, and then `%s` before any consumer starts", store.ErrNoTables, s.db.Name(), strings.Join(lost, ", "), s.Command("migrate", "up"), s.Command("restore", "begin"))
 }
 
 // create changes nothing in a database that is whole, since even a needless createIndexes can wait for open transactions.

@@ -102,7 +102,7 @@ func (s *Store) takeRecord(ctx context.Context, claim store.RecordClaim) (lease 
 	case err != nil:
 		return lease, nil, err
 	case found != nil && found.TakeAgain(claim, now):
-		return found.Lease(claim, now), nil, s.replaceRecord(ctx, found)
+		return s.leaseOf(&found.Record, claim, now), nil, s.replaceRecord(ctx, found)
 	case found != nil:
 		held = s.heldOf(found)
 		held.Turn = turn
@@ -125,7 +125,13 @@ func (s *Store) insertRecord(ctx context.Context, claim store.RecordClaim) (stor
 		return store.RecordLease{}, err
 	}
 	s.countKey(ctx, claim, now)
-	return begun.Lease(claim, now), nil
+	return s.leaseOf(&begun, claim, now), nil
+}
+
+func (s *Store) leaseOf(r *rules.Record, claim store.RecordClaim, now time.Time) store.RecordLease {
+	lease := r.Lease(claim, now)
+	lease.Namespace = s.namespace()
+	return lease
 }
 
 // countKey counts a new key of a scope. Its record is there already, so a count that fails is left out.
@@ -196,7 +202,7 @@ func (s *Store) retake(ctx context.Context, claim store.RecordClaim, rule func(*
 	}
 	err = s.changeRecord(ctx, "take record over", claim.ID, func(r *record, now time.Time) error {
 		err := rule(r, now)
-		lease = r.Lease(claim, now)
+		lease = s.leaseOf(&r.Record, claim, now)
 		return err
 	})
 	if err != nil {

@@ -32,7 +32,9 @@ func (s *Store) Unresolved(ctx context.Context, consumer string, grace time.Dura
 		return findEach(ctx, s.c.records, filter, sorted("created_at", "_id").SetSkip(int64(skip)).SetLimit(int64(limit)), func(doc recordDoc) bool {
 			r := doc.record()
 			r.Answer = rules.Decrypted(s.keys, r.ID, r.Answer)
-			listed = append(listed, r.AsUnresolved(r.calls, now))
+			unresolved := r.AsUnresolved(r.calls, now)
+			unresolved.Namespace = s.namespace()
+			listed = append(listed, unresolved)
 			return true
 		})
 	})

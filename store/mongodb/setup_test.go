@@ -45,8 +45,10 @@ func TestPrepare_MakesWhatIsMissingAndCheckNamesIt(t *testing.T) {
 			require.ErrorIs(t, err, store.ErrNoTables)
 			require.ErrorContains(t, err, name)
 		}
+		require.ErrorContains(t, b.Prepare(ctx), "has lost "+name)
+		require.ErrorIs(t, b.Probe(ctx), store.ErrNoTables)
+		require.NoError(t, b.db.CreateCollection(ctx, name))
 		repair()
-		require.Contains(t, logged.String(), "collections="+name)
 	}
 
 	_, err := b.db.Collection("oncebox_buckets").DeleteOne(ctx, bson.M{"_id": 3})
@@ -69,7 +71,7 @@ func TestStore_RefusesOnlyTheStrictStableAPI(t *testing.T) {
 	onBoth(t, func(t *testing.T, on *servers) {
 		b := on.bed(t)
 		with := func(strict bool) bed {
-			return b.on(mongodb.Guard(on.options(t).SetServerAPIOptions(options.ServerAPI(options.ServerAPIVersion1).SetStrict(strict))))
+			return b.on(on.options(t).SetServerAPIOptions(options.ServerAPI(options.ServerAPIVersion1).SetStrict(strict)))
 		}
 		require.NoError(t, with(false).Check(t.Context(), store.UseService))
 		strict := with(true)
@@ -92,7 +94,7 @@ func TestStore_NamesAnUnsafeClientOnce(t *testing.T) {
 	unlimited := balanced(replicaSet.options(t))
 	require.Equal(t, new(uint64(0)), unlimited.MaxPoolSize)
 	for says, with := range map[string]*options.ClientOptions{
-		"has no Guard": replicaSet.options(t), "max_pool_size=8": balanced(replicaSet.options(t).SetMaxPoolSize(8)), "": unlimited,
+		"max_pool_size=8": balanced(replicaSet.options(t).SetMaxPoolSize(8)), "": unlimited,
 	} {
 		logger, logged := warnings()
 		st := open(t, connect(t, with).Database(name), mongodb.Config{Logger: logger})
@@ -100,6 +102,32 @@ func TestStore_NamesAnUnsafeClientOnce(t *testing.T) {
 		require.Contains(t, logged.String(), says)
 		require.Equal(t, min(len(says), 1), strings.Count(logged.String(), "\n"))
 	}
+}
+
+func TestStore_RefusesAClientWithoutAGuard(t *testing.T) {
+	t.Parallel()
+	st := open(t, connect(t, replicaSet.options(t)).Database(replicaSet.database(t).Name()), mongodb.Config{})
+	_, _, begun := st.Begin(t.Context(), claimOf(t, "acme", "1"))
+	for _, err := range []error{begun, st.Check(t.Context(), store.UseService), st.Prepare(t.Context())} {
+		require.ErrorContains(t, err, "mongodb.Guard")
+	}
+}
+
+func TestPrepare_GivesOnlyANewDatabaseANamespace(t *testing.T) {
+	t.Parallel()
+	namespaceOf := func(db *mongo.Database, id string) string {
+		st, key := open(t, db, mongodb.Config{}), dedup.Key{Scope: "acme", ID: id}
+		require.NoError(t, st.Prepare(t.Context()))
+		lease, _, err := st.Take(t.Context(), store.RecordClaim{Claim: claimOf(t, key.Scope, key.ID), Key: key, Lease: time.Minute})
+		require.NoError(t, err)
+		return lease.Namespace
+	}
+	first, second := replicaSet.unprepared(t), replicaSet.unprepared(t)
+	require.NotEqual(t, namespaceOf(first, "1"), namespaceOf(second, "1"))
+	require.Equal(t, namespaceOf(first, "2"), namespaceOf(first, "3"))
+	_, err := first.Collection("oncebox_meta").UpdateByID(t.Context(), "layout", bson.M{"$unset": bson.M{"namespace": ""}})
+	require.NoError(t, err)
+	require.Empty(t, namespaceOf(first, "4"))
 }
 
 func TestGuard_KeepsTheWarningOfAHandlerThatIgnoresItsContext(t *testing.T) {

@@ -83,7 +83,7 @@ type Store struct {
 	clock   *clock.Clock
 	// floor is a cluster time that reads outside transactions wait for, and latest the latest that this process has seen.
 	floor, latest clusterTime
-	guard         atomic.Pointer[guard] // nil unless the client has a [Guard]
+	guard         atomic.Pointer[guard] // nil until the client has been vetted
 	probed        atomic.Bool           // the servers have passed probeTransactions
 
 	registered sync.Map // of store.Consumer
@@ -209,7 +209,7 @@ func (*Store) MaxTimedRetention() time.Duration { return 0 }
 
 // Bounds returns three quarters of [Config].TransactionLifetime, and 10 MiB; see [store.Bounded].
 func (s *Store) Bounds() store.Bounds {
-	return store.Bounds{Handler: s.config.TransactionLifetime * 3 / 4, ValueBytes: largestValue}
+	return store.Bounds{Handler: s.config.TransactionLifetime * 3 / 4, ValueBytes: largestValue, Encryption: s.config.Encryption}
 }
 
 // AllInUse returns 0, since an open transaction holds no connection; see [store.Advising].

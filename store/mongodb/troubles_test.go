@@ -37,14 +37,14 @@ func (b bed) troubles(on *servers) storetest.Troubles {
 		},
 		Disconnected: func(t *testing.T) storetest.Backend {
 			cuts := new(cutter)
-			cut := b.on(mongodb.Guard(on.options(t).SetDialer(cuts)))
+			cut := b.on(on.options(t).SetDialer(cuts))
 			return backend(cut, func(ctx context.Context, _ string) error {
 				cuts.used.Store(false)
 				return cut.book(ctx, "fragile")
 			})
 		},
 		Unreachable: func(t *testing.T) storetest.Backend {
-			return backend(b.on(mongodb.Guard(on.options(t).SetDialer(noRoute{}).SetServerSelectionTimeout(10*time.Millisecond))), nil)
+			return backend(b.on(on.options(t).SetDialer(noRoute{}).SetServerSelectionTimeout(10*time.Millisecond)), nil)
 		},
 		Unprepared: func(t *testing.T) storetest.Backend {
 			return backend(bedIn(t, on.unprepared(t), mongodb.Config{}), nil)

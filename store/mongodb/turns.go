@@ -18,6 +18,7 @@ type versionDoc struct {
 	Version *int64 `bson:"version"`
 	// Consumer is missing if an earlier release has stored the version.
 	Consumer string `bson:"consumer"`
+	Caller   string `bson:"caller"`
 }
 
 func raising(of store.Consumer, entity id, version int64) mongo.WriteModel {
@@ -130,6 +131,17 @@ func (s *Store) AppliedVersion(ctx context.Context, entity [16]byte) (version in
 		return err
 	})
 	return version, has, err
+}
+
+// SwapCaller changes the caller of an entity; see [store.Versioned].
+func (s *Store) SwapCaller(ctx context.Context, claim store.Claim, former, next string) (caller string, turn store.Turn, err error) {
+	isFree := m{"$eq": []any{m{"$ifNull": []any{"$caller", former}}, former}}
+	swap := []m{{"$set": m{"caller": m{"$cond": []any{isFree, next, "$caller"}}}}}
+	var doc versionDoc
+	err = s.do(ctx, "swap caller", func(ctx context.Context) error {
+		return s.c.versions.FindOneAndUpdate(ctx, m{"_id": id(claim.Entity)}, swap, options.FindOneAndUpdate().SetUpsert(true).SetReturnDocument(options.After)).Decode(&doc)
+	})
+	return doc.Caller, store.Turn{Stale: doc.Version != nil && *doc.Version > claim.Version}, err
 }
 
 // runDoc marks a claim whose handler runs.

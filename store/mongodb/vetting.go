@@ -20,8 +20,9 @@ const wireOf7 = 21
 
 // server is what vetting has found.
 type server struct {
-	sharded bool
-	origin  string
+	sharded   bool
+	origin    string
+	namespace string
 	// strict means that the client allows only the Stable API.
 	strict bool
 	// user is a digest of the client's user, or zero if the server does not name it.
@@ -36,6 +37,11 @@ func (e unfitError) Unwrap() []error { return []error{e.error, store.ErrUnavaila
 func unfit(format string, args ...any) error { return unfitError{fmt.Errorf(format, args...)} }
 
 var errStrict = unfit("the client asks for the strict Stable API, which lacks killSessions and other commands that the store needs: remove SetStrict(true)")
+
+var errUnguarded = unfit("the client has no Guard, so a retry could repeat a handler's write: use mongodb.Connect, or give the client's options to mongodb.Guard last")
+
+// namespace returns that of the database, which must have been vetted.
+func (s *Store) namespace() string { return s.server.Load().namespace }
 
 // ready vets the servers once, and keeps the clock current.
 func (s *Store) ready(ctx context.Context) error {
@@ -72,7 +78,7 @@ func (s *Store) vet(ctx context.Context) error {
 		case layout.Version > layoutVersion:
 			return unfit("database %s has layout %d of oncebox, and this release knows %d: upgrade the program", s.db.Name(), layout.Version, layoutVersion)
 		}
-		found.origin = layout.Origin
+		found.origin, found.namespace = layout.Origin, layout.Namespace
 		s.floor.raise(mongo.SessionFromContext(ctx))
 		if found.sharded {
 			if err := s.vetShardKeys(ctx); err != nil {
@@ -103,8 +109,10 @@ func (s *Store) vetServer(ctx context.Context) (server, error) {
 		return found, unfit("this MongoDB is a standalone server, which has no transactions: make it a replica set, which may have one member")
 	case hello.Wire < wireOf7:
 		return found, unfit("this server is older than MongoDB 7.0: upgrade it. Amazon DocumentDB and Cosmos DB are not supported in any version")
+	case s.guard.Load() == nil:
+		return found, errUnguarded
 	}
-	s.greeted.Do(func() { s.warnOfClient(ctx) })
+	s.greeted.Do(func() { s.warnOfPinnedPool(ctx) })
 	found.user, err = s.user(ctx)
 	if found.strict = hasCode(err, codeStrictAPI); isWithheld(err) || isRefusal(err) {
 		err = nil

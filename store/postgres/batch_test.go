@@ -349,8 +349,8 @@ func TestBatch_MessagesHaveTheIDsThatTheyHaveSingly(t *testing.T) {
 	together := sent()
 	require.Len(t, together, 6)
 
-	other := setup(t)
-	db, st = other, open(t, other)
+	_, err := db.Pool.Exec(t.Context(), `TRUNCATE `+table(db, "inbox")+`, `+table(db, "outbox")) // as a restore does
+	require.NoError(t, err)
 	for i, one := range claims {
 		unit := begin(t, st, one)
 		send(unit.Context(t.Context()), i)

@@ -193,9 +193,10 @@ ON CONFLICT DO NOTHING
 RETURNING consumer`
 
 // limitIdleToo is a further condition of a claim, which is always true and limits how long its
-// transaction may be left idle; NULL leaves that as it is.
+// transaction may be left idle; NULL leaves that as it is. The condition includes [db.Durable].
 const limitIdleToo = `
-  AND set_config('idle_in_transaction_session_timeout', coalesce($idle, current_setting('idle_in_transaction_session_timeout')), true) IS NOT NULL`
+  AND set_config('idle_in_transaction_session_timeout', coalesce($idle, current_setting('idle_in_transaction_session_timeout')), true) IS NOT NULL
+  AND ` + db.Durable
 
 // claimNow tries the advisory lock and inserts in one statement. It inserts nothing if the claim is
 // committed or in flight.

@@ -69,7 +69,8 @@ func (l *ledger) fail(ctx context.Context, s db.Session, failure store.Failure, 
 const storeLetter = `
 INSERT INTO oncebox.dead_letter AS letter
   (id, claim_id, consumer, class, reason, attempts, topic, message_id, metadata, payload)
-VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)
+SELECT $1, $2, $3, $4, $5, $6, $7, $8, $9, $10
+WHERE ` + db.Durable + `
 ON CONFLICT ON CONSTRAINT dead_letter_once
 DO UPDATE SET seen = letter.seen + 1, last_at = clock_timestamp()`
 

@@ -22,7 +22,9 @@ import (
 //   - An endpoint reads and counts its keys outside of the transaction, where its requests would conflict with each other.
 
 // Bounds says that a claim can ask for any isolation level; see [store.Bounded].
-func (*ledger) Bounds() store.Bounds { return store.Bounds{Isolation: sql.LevelSerializable} }
+func (l *ledger) Bounds() store.Bounds {
+	return store.Bounds{Isolation: sql.LevelSerializable, Encryption: l.db.Keys}
+}
 
 // DefaultIsolation returns the database's default_transaction_isolation, which handlers get unless they ask for another level.
 func (l *ledger) DefaultIsolation(ctx context.Context) (sql.IsolationLevel, error) {

@@ -34,7 +34,7 @@ func (s *Store) openLate(ctx context.Context, messages dedup.ClaimID, idle time.
 	return u, err
 }
 
-const limitIdle = `SELECT set_config('idle_in_transaction_session_timeout', $1, true)`
+const limitIdle = `SELECT set_config('idle_in_transaction_session_timeout', $1, true) WHERE ` + db.Durable
 
 // queue adds BEGIN and its settings to batch, unless the transaction has begun.
 func (t *lateTx) queue(batch *pgx.Batch) {

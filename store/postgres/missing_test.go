@@ -103,7 +103,7 @@ func TestStore_RefusesASchemaBefore14UntilItIsMigrated(t *testing.T) {
 			require.Equal(t, dedup.ClassInfrastructure, st.Classify(unclaimed), "no message is given up for it")
 		}
 	}
-	pgtest.MigrateTo(t, db.Pool, db.Schema, 14)
+	pgtest.MigrateTo(t, db.Pool, db.Schema, 15)
 	for driver, st := range stores {
 		require.NoError(t, st.Check(ctx, store.UseService))
 		require.NoError(t, begin(t, st, claimOf(t, dedup.Key{ID: driver})).Commit(ctx))

@@ -16,7 +16,7 @@ import (
 func TestChangeSaga_NamesMessagesAsItsLockSays(t *testing.T) {
 	t.Parallel()
 	on := pgtest.Migrated(t)
-	st, err := postgres.New(on.Pool, postgres.Config{Schema: on.Schema})
+	st, err := postgres.New(on.Pool, postgres.Config{Schema: on.Schema, Namespace: "eu"})
 	require.NoError(t, err)
 	lock := store.SagaLock{ID: dedup.ClaimID{1}, Messages: dedup.ClaimID{2}}
 	_, err = st.OpenSaga(t.Context(), store.SagaOpening{
@@ -30,5 +30,5 @@ func TestChangeSaga_NamesMessagesAsItsLockSays(t *testing.T) {
 	require.NoError(t, err)
 	var row string
 	require.NoError(t, on.Pool.QueryRow(t.Context(), `SELECT sent::text FROM `+on.Schema+`.outbox AS sent`).Scan(&row))
-	require.Contains(t, row, dedup.NewMessageID(lock.Messages, 0))
+	require.Contains(t, row, dedup.NewMessageID(dedup.NamespacedID(lock.Messages, "eu"), 0))
 }

@@ -44,7 +44,8 @@ type Config struct {
 	Logger *slog.Logger
 	// Namespace keeps derived message IDs, provider keys and references apart from those of other databases or
 	// schemas that run the same consumers and may have the same keys. At most 128 bytes. Defaults to the database's
-	// name if the pool is from shards.Database.Pool, and otherwise to none.
+	// name if the pool is from shards.Database.Pool, and otherwise to that of the database's first consumer. A new database
+	// draws one at random.
 	//
 	// It is stored with each consumer and saga when that first runs on schema version 9 or later. One that has run
 	// before keeps the namespace it has, or none, so that no intent gets a second ID or provider key.

@@ -22,9 +22,6 @@ const patience = 2 * time.Minute
 
 var quiet = slog.New(slog.DiscardHandler)
 
-// quick settings leave the disk alone.
-var quick = []string{"--appendfsync", "no"}
-
 // shared is a client of the server that the environment names.
 func shared(t *testing.T) *goredis.Client {
 	t.Helper()
@@ -42,7 +39,7 @@ func closing[C goredis.UniversalClient](t *testing.T, client C) C {
 // start runs a server of the test's own.
 func start(t *testing.T, program string, settings ...string) *redisd.Server {
 	t.Helper()
-	server, err := redisd.Start(t.Context(), redisd.Config{Dir: t.TempDir(), Program: program, Settings: append(quick[:2:2], settings...)})
+	server, err := redisd.Start(t.Context(), redisd.Config{Dir: t.TempDir(), Program: program, Settings: settings})
 	require.NoError(t, err)
 	t.Cleanup(server.Kill)
 	return server
@@ -54,7 +51,7 @@ func clientOf(t *testing.T, server *redisd.Server) *goredis.Client {
 
 func startCluster(t *testing.T, program string, replicated bool, settings ...string) ([]*redisd.Server, *goredis.ClusterClient) {
 	t.Helper()
-	nodes, err := redisd.StartCluster(t.Context(), redisd.Config{Dir: t.TempDir(), Program: program, Settings: append(quick[:2:2], settings...)}, 3, replicated)
+	nodes, err := redisd.StartCluster(t.Context(), redisd.Config{Dir: t.TempDir(), Program: program, Settings: settings}, 3, replicated)
 	for _, node := range nodes {
 		t.Cleanup(node.Kill)
 	}

@@ -79,23 +79,23 @@ func TestManaged_EachServiceEndsAsTheManualSays(t *testing.T) {
 	_, memoryDB := startCluster(t, "", false, append(cutDown(), "--cluster-node-timeout", "60000")...)
 	memoryDB.OnNewNode(func(node *goredis.Client) { node.AddHook(naming("os:Amazon MemoryDB")) })
 	for _, one := range []struct {
-		service        string
-		client         goredis.UniversalClient
-		keeps          redis.Keeps
-		refusal, warns string
+		service string
+		client  goredis.UniversalClient
+		keeps   redis.Keeps
+		refusal string
 	}{
-		{"MemoryDB", memoryDB, redis.ByService, "", "^$"},
-		{"ElastiCache", elastiCache, redis.ByReplicas(1), "", "instead of rebooting"},
-		{"ElastiCache", elastiCache, redis.ByService, "", "choose ByReplicas"},
-		{"ElastiCache Serverless", clientOf(t, waitless), redis.ByReplicas(1), "no command WAIT", ""},
-		{"Upstash", upstash, redis.MayForget, "", "may repeat effects"},
-		{"Upstash", upstash, redis.ByService, "", "choose MayForget"},
-		{"Upstash", upstash, redis.ByReplicas(1), "choose MayForget", ""},
-		{"another", clientOf(t, primary), redis.ByReplicas(1), "", "instead of rebooting"},
-		{"another", clientOf(t, primary), redis.ByService, "", "choose ByReplicas"},
-		{"one without a replica", clientOf(t, waitless), redis.ByService, "", "seems to lose writes"},
-		{"one without scripts", clientOf(t, start(t, "", cutDown("eval", "evalsha")...)), redis.MayForget, "no command EVAL", ""},
-		{"one without INFO", clientOf(t, start(t, "", cutDown("info")...)), redis.MayForget, "no command INFO", ""},
+		{"MemoryDB", memoryDB, redis.ByService, ""},
+		{"ElastiCache", elastiCache, redis.ByReplicas(1), ""},
+		{"ElastiCache", elastiCache, redis.ByService, "choose ByReplicas"},
+		{"ElastiCache Serverless", clientOf(t, waitless), redis.ByReplicas(1), "no command WAIT"},
+		{"Upstash", upstash, redis.MayForget, ""},
+		{"Upstash", upstash, redis.ByService, "choose MayForget"},
+		{"Upstash", upstash, redis.ByReplicas(1), "choose MayForget"},
+		{"another", clientOf(t, primary), redis.ByReplicas(1), ""},
+		{"another", clientOf(t, primary), redis.ByService, "choose ByReplicas"},
+		{"one without a replica", clientOf(t, waitless), redis.ByService, ""},
+		{"one without scripts", clientOf(t, start(t, "", cutDown("eval", "evalsha")...)), redis.MayForget, "no command EVAL"},
+		{"one without INFO", clientOf(t, start(t, "", cutDown("info")...)), redis.MayForget, "no command INFO"},
 	} {
 		t.Run(one.service+" "+one.keeps.String(), func(t *testing.T) {
 			var log bytes.Buffer
@@ -108,12 +108,12 @@ func TestManaged_EachServiceEndsAsTheManualSays(t *testing.T) {
 			}
 			require.NoError(t, err)
 			works(t, st)
-			require.Regexp(t, one.warns, log.String())
+			require.Empty(t, log.String())
 		})
 	}
 }
 
-func TestManaged_AReplicaThatIsAddedLaterIsWarnedOf(t *testing.T) {
+func TestManaged_AReplicaThatIsAddedLaterIsRefused(t *testing.T) {
 	t.Parallel()
 	var log bytes.Buffer
 	primary := start(t, "", "--appendfsync", "always")
@@ -121,8 +121,7 @@ func TestManaged_AReplicaThatIsAddedLaterIsWarnedOf(t *testing.T) {
 	require.NoError(t, st.Prepare(t.Context()))
 	require.Empty(t, log.String())
 	require.NoError(t, start(t, "").Follow(t.Context(), primary.Port()))
-	require.NoError(t, st.Prepare(t.Context()))
-	require.Contains(t, log.String(), "choose ByReplicas")
+	require.ErrorContains(t, st.Prepare(t.Context()), "choose ByReplicas")
 }
 
 func TestManaged_TheStoreFollowsANameToANewPrimary(t *testing.T) {

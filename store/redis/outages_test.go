@@ -95,14 +95,14 @@ func TestOutage_AFullServerAnswersEachDuplicate(t *testing.T) {
 	require.Equal(t, 2, *charges)
 }
 
-func TestOutage_AFlushIsLoggedAndDistrustReachesDo(t *testing.T) {
+func TestOutage_AFlushDistrustsTheClaims(t *testing.T) {
 	t.Parallel()
 	var log bytes.Buffer
 	server := start(t, "")
-	st := open(t, clientOf(t, server), redis.Config{Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError}))})
+	st := open(t, clientOf(t, server), redis.Config{Keeps: redis.ByService, Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError}))})
 	charge, charges := charging(t, st)
 	sent := consumer.WithSent(t.Context(), time.Now())
-	require.NoError(t, charge(sent, "1"))
+	require.NoError(t, errors.Join(charge(sent, "1"), charge(t.Context(), "2")))
 	require.Empty(t, log.String())
 
 	do(t, server, "FLUSHALL")
@@ -110,8 +110,8 @@ func TestOutage_AFlushIsLoggedAndDistrustReachesDo(t *testing.T) {
 		_, err := st.Forgotten(t.Context(), billing)
 		return err == nil && log.Len() > 0
 	}, patience, 10*time.Millisecond)
-	require.Contains(t, log.String(), "--lost")
-	require.NoError(t, st.Distrust(t.Context(), store.DistrustOrder{Consumer: billing.Name, Lost: true, Who: "ops", Why: "flushed"}))
+	require.Contains(t, log.String(), "lost its claims")
+	require.ErrorIs(t, charge(t.Context(), "2"), consumer.ErrUnresolved, "a retry that does not show its age")
 	require.ErrorIs(t, charge(sent, "1"), consumer.ErrUnresolved)
-	require.Equal(t, 1, *charges)
+	require.Equal(t, 2, *charges)
 }

@@ -136,9 +136,8 @@ func New(client goredis.UniversalClient, config Config) (*Store, error) {
 		Clock: &clock.Clock{Step: time.Microsecond, Lasts: time.Second}, VetEvery: time.Minute, Groups: groups,
 		ItemBytes: largestAnswer, AnswerBytes: largestAnswer, AnswersApart: true,
 		Grace: cmp.Or(config.Grace, DefaultGrace), Encryption: config.Encryption,
-		OnLoss: func(ctx context.Context, consumer string) {
-			config.Logger.ErrorContext(ctx, "the server has lost its claims, as by a flush or a restart: duplicates take effect again",
-				"consumer", consumer, "next", "oncebox claims distrust --lost --consumer "+consumer)
+		MayForget: config.Keeps == MayForget, OnLoss: func(ctx context.Context, consumer string) {
+			config.Logger.ErrorContext(ctx, "the server has lost its claims, as by a flush or a restart", "consumer", consumer, "next", "see oncebox stuck")
 		},
 	}
 	primaries, err := primariesOf(client)
@@ -147,9 +146,6 @@ func New(client goredis.UniversalClient, config Config) (*Store, error) {
 	}
 	if err = errors.Join(err, config.validate(), shared.Validate()); err != nil {
 		return nil, fmt.Errorf("new store: %w", err)
-	}
-	if config.Keeps == MayForget {
-		config.Logger.Warn("a failover or a restart of Redis may repeat effects", "keeps", config.Keeps.String())
 	}
 	t := newTable(primaries, config, shared.Clock)
 	return &Store{roles: items.New(t, shared), table: t}, nil

@@ -37,19 +37,17 @@ func TestNew_NamesEveryWrongField(t *testing.T) {
 	require.ErrorContains(t, err, "ReadTimeout")
 }
 
-func TestStore_WarnsOfWhatMayRepeatEffects(t *testing.T) {
+func TestStore_RefusesSettingsThatContradictKeeps(t *testing.T) {
 	t.Parallel()
-	server := start(t, "")
-	logged := func(keeps redis.Keeps) string {
-		var log bytes.Buffer
-		require.NoError(t, open(t, clientOf(t, server), redis.Config{Keeps: keeps, Logger: slog.New(slog.NewTextHandler(&log, nil))}).Prepare(t.Context()))
-		return log.String()
-	}
-	require.Contains(t, logged(redis.MayForget), "may repeat effects")
-	require.Contains(t, logged(redis.ByService), "appendfsync=no")
-	require.Contains(t, logged(redis.ByReplicas(1)), "power cut")
+	server := start(t, "", "--appendfsync", "everysec")
+	st := open(t, clientOf(t, server), redis.Config{Keeps: redis.ByService})
+	require.NoError(t, open(t, clientOf(t, server), redis.Config{Keeps: redis.MayForget}).Prepare(t.Context()))
+	require.ErrorContains(t, st.Prepare(t.Context()), "appendfsync everysec")
+	require.ErrorContains(t, open(t, clientOf(t, server), redis.Config{Keeps: redis.ByReplicas(1)}).Prepare(t.Context()), "power cut")
 	do(t, server, "CONFIG", "SET", "appendfsync", "always")
-	require.Empty(t, logged(redis.ByService))
+	require.NoError(t, st.Prepare(t.Context()))
+	do(t, server, "CONFIG", "SET", "appendonly", "no")
+	require.ErrorContains(t, st.Prepare(t.Context()), "no append-only file")
 }
 
 func TestStore_RefusesServersThatForgetClaims(t *testing.T) {

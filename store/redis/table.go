@@ -57,9 +57,8 @@ type table struct {
 	clock  *clock.Clock
 	lines  lines
 	tags   [groups]string
-	// settings has what each primary has said of itself, by its address. warned means that a doubt is logged.
+	// settings has what each primary has said of itself, by its address.
 	settings sync.Map
-	warned   atomic.Bool
 	// apart means that a script can have the keys of one group only.
 	apart atomic.Bool
 }

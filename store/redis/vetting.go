@@ -100,7 +100,7 @@ func (t *table) vet(ctx context.Context, primary *goredis.Client) error {
 	if err != nil {
 		return err
 	}
-	return t.vetKeeps(ctx, said, set)
+	return t.vetKeeps(said, set)
 }
 
 // settings are what CONFIG says.
@@ -111,7 +111,7 @@ type settings struct {
 	managed bool
 }
 
-// settingsOf asks each primary once, since a server logs what it denies.
+// settingsOf does not ask a primary again that has refused, since a server logs what it denies.
 func (t *table) settingsOf(ctx context.Context, primary *goredis.Client) (settings, error) {
 	found, _ := t.settings.Load(primary.Options().Addr)
 	if set, has := found.(settings); has {
@@ -122,34 +122,29 @@ func (t *table) settingsOf(ctx context.Context, primary *goredis.Client) (settin
 		return settings{}, unavailable(err)
 	}
 	set := settings{said["appendfsync"], isUnknownCommand(err)}
-	t.settings.Store(primary.Options().Addr, set)
+	if set.fsync == "" {
+		t.settings.Store(primary.Options().Addr, set)
+	}
 	return set, nil
 }
 
-// vetKeeps compares a server with what the user has said of it. It only warns where a service may be durable by other means.
-func (t *table) vetKeeps(ctx context.Context, said info, set settings) error {
+// vetKeeps refuses a server that contradicts what the user has said of it. Of a managed service that does not name itself, only the
+// user can know whether it is durable by other means.
+func (t *table) vetKeeps(said info, set settings) error {
 	waits, managed := t.config.Keeps.replicas > 0, set.managed || said.isElastiCache()
-	replaceable := !waits && cmp.Or(said["connected_slaves"], "0") != "0"
-	text, next := "the server seems to lose writes in a power cut or a failover, which repeats effects", ""
 	switch {
 	case said.isMemoryDB():
-	case said.isUpstash() && waits:
-		return errors.New("Upstash is only eventually consistent: choose MayForget, or another server")
 	case said.isUpstash():
-		next = "Upstash is only eventually consistent: choose MayForget, or another server"
-	case !said.hasFile() && waits && !managed:
-		return errors.New("the server has no append-only file, so after a restart it empties its replicas too: set appendonly yes")
-	case !said.hasFile() && waits:
-		text = "the server has no append-only file: a primary that restarts without a failover loses all claims"
-		next = "turn automatic failover on, and fail over instead of rebooting a primary"
-	case managed && (replaceable || !said.hasFile()):
-		next = "choose ByReplicas, unless the service promises to keep each write that it has answered"
-	case replaceable, !said.hasFile(), set.fsync != "" && set.fsync != "always":
-		next = "set appendonly yes and appendfsync always; with replicas, choose ByReplicas"
-	}
-	if next != "" && !t.warned.Swap(true) {
-		t.config.Logger.WarnContext(ctx, text, "keeps", t.config.Keeps.String(), "appendonly", said.hasFile(),
-			"appendfsync", cmp.Or(set.fsync, "unknown"), "replicas", said["connected_slaves"], "next", next)
+		return errors.New("Upstash is only eventually consistent: choose MayForget, or another server")
+	case said.isElastiCache() && !waits:
+		return errors.New("ElastiCache loses writes in a failover: choose ByReplicas, or MayForget")
+	case !waits && cmp.Or(said["connected_slaves"], "0") != "0":
+		return errors.New("the server has replicas, which can lack its last writes when they take over: choose ByReplicas, or MayForget")
+	case managed:
+	case !said.hasFile():
+		return errors.New("the server has no append-only file, so a restart loses its claims: set appendonly yes and appendfsync always, or choose MayForget")
+	case set.fsync != "" && set.fsync != "always":
+		return fmt.Errorf("the server has appendfsync %s, so a power cut loses its last claims: set appendfsync always, or choose MayForget", set.fsync)
 	}
 	return nil
 }

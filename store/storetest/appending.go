@@ -3,6 +3,7 @@ package storetest
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"strings"
 	"testing"
@@ -88,8 +89,8 @@ func appending() []fact {
 			b.commit("1", note("a", "1"), note("a", "2"))
 			read := reader.read()
 			claim := claimOf(t, "1").ID
-			require.Equal(t, dedup.NewMessageID(claim, 0), read[0].ID)
-			require.Equal(t, dedup.NewMessageID(claim, 1), read[1].ID)
+			require.Equal(t, b.messageID(claim, 0), read[0].ID)
+			require.Equal(t, b.messageID(claim, 1), read[1].ID)
 		}},
 		{"one id and topic is stored once in a unit, with another topic it gets an id of its own", withUnits | withOutbox, func(t *testing.T, b bench) {
 			reader := b.reader()
@@ -338,4 +339,16 @@ func cancelTwice(t *testing.T, b bench) {
 		require.NoError(t, errors.Join(<-ended, second.Commit(t.Context())))
 	}
 	require.Zero(t, b.anHourLater())
+}
+
+// messageID returns the ID of a claim's message in the backend's namespace, which only a lease shows.
+func (b bench) messageID(claim dedup.ClaimID, ordinal int) string {
+	b.t.Helper()
+	var lease store.RecordLease
+	if records, has := b.Inbox.(store.Records); has {
+		var err error
+		lease, _, err = records.Take(b.t.Context(), recordOf(b.t, rand.Text()))
+		require.NoError(b.t, err)
+	}
+	return dedup.NewMessageID(dedup.NamespacedID(claim, lease.Namespace), ordinal)
 }

@@ -359,7 +359,7 @@ func batchingMessages() []fact {
 			}
 			for claim, count := range []int{2, 1, 2} {
 				for ordinal := range count {
-					wanted = append(wanted, dedup.NewMessageID(asked(t, "1", "2", "3")[claim].ID, ordinal))
+					wanted = append(wanted, b.messageID(asked(t, "1", "2", "3")[claim].ID, ordinal))
 				}
 			}
 			require.Equal(t, []string{"1", "2", "3", "4", "5"}, payloads)
@@ -377,7 +377,7 @@ func batchingMessages() []fact {
 				ids = append(ids, one.ID)
 			}
 			first, second := claimOf(t, "1").ID, claimOf(t, "2").ID
-			require.Equal(t, []string{dedup.NewMessageID(second, 0), dedup.NewMessageID(first, 0), dedup.NewMessageID(second, 1)}, ids)
+			require.Equal(t, []string{b.messageID(second, 0), b.messageID(first, 0), b.messageID(second, 1)}, ids)
 		}},
 		{"a batch that does not commit leaves no message", withBatches | withOutbox, func(t *testing.T, b bench) {
 			reader := b.reader()

@@ -370,6 +370,22 @@ func (b bench) applied(entity string, want int64) {
 func versions() []fact {
 	stale := store.Turn{Stale: true}
 	return []fact{
+		{"ACallerIsReplacedOnlyByOneThatHasSeenIt", withVersioned | withUnits, func(t *testing.T, b bench) {
+			versioned, _ := b.Inbox.(store.Versioned)
+			swap := func(entity, former, next string) []any {
+				caller, turn, err := versioned.SwapCaller(t.Context(), ofVersion(t, "1", entity, 4), former, next)
+				require.NoError(t, err)
+				return []any{caller, turn.Stale}
+			}
+			require.Equal(t, []any{"first", false}, swap("a", "", "first"))
+			require.Equal(t, []any{"first", false}, swap("a", "", "second"))
+			require.Equal(t, []any{"other", false}, swap("b", "", "other"))
+			b.applied("a", 0)
+			require.Zero(t, b.turnOf(ofVersion(t, "2", "a", 4), true))
+			require.Equal(t, []any{"second", false}, swap("a", "first", "second"))
+			require.Zero(t, b.turnOf(ofVersion(t, "3", "a", 5), true))
+			require.Equal(t, []any{"second", true}, swap("a", "first", "third"))
+		}},
 		{"OnlyALowerVersionThanOneCommittedIsStale", withVersioned | withUnits, func(t *testing.T, b bench) {
 			require.Zero(t, b.turnOf(ofVersion(t, "1", "a", 9), false))
 			b.applied("a", 0)

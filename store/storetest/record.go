@@ -70,7 +70,7 @@ func owning() []fact {
 			require.NoError(t, err)
 			claim.Fingerprint = fingerprint
 			lease := b.own(claim)
-			require.Equal(t, store.RecordLease{ClaimID: claim.ID, Consumer: billing, LockVersion: 1, Generation: 1}, lease)
+			require.Equal(t, store.RecordLease{ClaimID: claim.ID, Consumer: billing, LockVersion: 1, Generation: 1, Namespace: lease.Namespace}, lease)
 			_, held, err := b.Records.Take(t.Context(), recordOf(t, "1"))
 			require.NoError(t, err)
 			require.True(t, held.Record.Fingerprint.Equal(fingerprint))

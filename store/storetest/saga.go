@@ -75,7 +75,7 @@ func openingSagas() []fact {
 				found.CreatedAt, found.ChangedAt = time.Time{}, time.Time{}
 				require.Equal(t, store.Saga{
 					SagaState: opening.State, ID: opening.ID, Name: "shipping", Definition: 3, Key: opening.Key,
-					Fingerprint: fingerprint, Version: 1, Data: opening.Data,
+					Fingerprint: fingerprint, Version: 1, Data: opening.Data, Namespace: held.Namespace,
 				}, found)
 			}
 		}},

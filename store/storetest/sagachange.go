@@ -280,8 +280,8 @@ func messageIDsOfSagas(t *testing.T, b bench) {
 		ids = append(ids, one.ID)
 	}
 	require.ElementsMatch(t, []string{
-		dedup.NewMessageID(opening.ID, 0),
-		dedup.NewMessageID(dedup.GenerationID(opening.ID, 2), 0),
-		dedup.NewMessageID(dedup.GenerationID(opening.ID, 3), 0),
+		b.messageID(opening.ID, 0),
+		b.messageID(dedup.GenerationID(opening.ID, 2), 0),
+		b.messageID(dedup.GenerationID(opening.ID, 3), 0),
 	}, ids, "they are those of the version that the change makes")
 }

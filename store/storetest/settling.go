@@ -207,7 +207,7 @@ func renewingWithMessages(t *testing.T, b bench) {
 	claim := renew(t, b, func(ctx context.Context) error { return b.Outbox.Append(ctx, note("a", "said")) })
 	said := reader.read()
 	require.Len(t, said, 2, "they are two messages")
-	require.ElementsMatch(t, []string{dedup.NewMessageID(claim.ID, 0), dedup.NewMessageID(dedup.GenerationID(claim.ID, 2), 0)},
+	require.ElementsMatch(t, []string{b.messageID(claim.ID, 0), b.messageID(dedup.GenerationID(claim.ID, 2), 0)},
 		[]string{said[0].ID, said[1].ID})
 }
 

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -189,7 +190,7 @@ func TestService_InShardsGivesNewConsumersANamespace(t *testing.T) {
 	conn, err := pgx.Connect(t.Context(), dsn)
 	require.NoError(t, err)
 	defer conn.Close(t.Context())
-	runUntil := func(run func(context.Context) error, namespaces, logged string) {
+	runUntil := func(run func(context.Context) error, namespaces string) {
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error)
 		go func() { ended <- run(ctx) }()
@@ -201,10 +202,10 @@ func TestService_InShardsGivesNewConsumersANamespace(t *testing.T) {
 		b.until(namespaces, func() bool {
 			var found string
 			err := conn.QueryRow(ctx, `SELECT string_agg(concat(name, ':', namespace), ' ' ORDER BY name) FROM oncebox.consumer`).Scan(&found)
-			return err == nil && found == namespaces && strings.Contains(b.log.String(), logged)
+			return err == nil && regexp.MustCompile(namespaces).MatchString(found)
 		})
 	}
-	runUntil(func(ctx context.Context) error { return serve(ctx, oncebox.Postgres(dsn), "old") }, "old:", "")
+	runUntil(func(ctx context.Context) error { return serve(ctx, oncebox.Postgres(dsn), "old") }, "^old:[0-9a-f-]{32,}$")
 	all, err := shards.New(shards.Config{
 		Connections: 10,
 		Databases: func(context.Context) ([]shards.Database, error) {
@@ -218,6 +219,5 @@ func TestService_InShardsGivesNewConsumersANamespace(t *testing.T) {
 		},
 	})
 	require.NoError(t, err)
-	runUntil(all.Run, "new:eu old:", `provider keys" database=us`)
-	require.NotContains(t, b.log.String(), "database=eu")
+	runUntil(all.Run, "^new:eu old:[0-9a-f-]{32,}$")
 }

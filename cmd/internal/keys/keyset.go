@@ -50,7 +50,7 @@ func rotateCommand() *cobra.Command {
 			"Older keys stay in the keyset to decrypt what is stored. The command only reads the environment\n" +
 			"variable: set it to the output, and restart every process that uses it. A rolling restart is safe.\n\n" +
 			"--keep drops older keys. It first looks in the database, and refuses to drop\n" +
-			"a key that messages, dead letters or sagas still need.",
+			"a key that messages, dead letters, sagas or stored answers still need. It also refuses without a database.",
 		Args: noKeyset,
 		RunE: func(command *cobra.Command, _ []string) error {
 			keys, err := sealed.FromEnvironment(variable)
@@ -63,11 +63,11 @@ func rotateCommand() *cobra.Command {
 					return rotated, err
 				}
 				kept, err := rotated.Keep(keep)
-				if err == nil && !force {
-					err = refuseLoss(command, keys, kept)
+				if err != nil || force {
+					return kept, err
 				}
-				if err == nil && keep == 0 {
-					command.PrintErrln("warning: --keep 0 drops the key that running processes encrypt with: stop them all before you deploy this")
+				if err = refuseLoss(command, keys, kept); err == nil && keep == 0 {
+					err = errors.New("--keep 0 drops the key that running processes encrypt with: rotate twice with --keep 1, or stop them all and add --force")
 				}
 				return kept, err
 			})
@@ -110,15 +110,10 @@ func Count(ctx context.Context, each func(context.Context, func(what string, cip
 	return all, err
 }
 
-// refuseLoss returns an error if the store has rows that the keys before could decrypt, and those kept can't. Without a
-// store it only warns, since keysets are also rotated where no database is at hand.
+// refuseLoss returns an error if the store has rows that the keys before could decrypt, and those kept can't. So it does if it can't ask the store.
 func refuseLoss(command *cobra.Command, before, kept *sealed.Keys) error {
 	stored, err := ciphertexts(command)
-	switch {
-	case err == nil:
-	case os.Getenv(cli.DatabasesVariable) == "" && (os.Getenv(cli.Variable(command)) == "" || errors.Is(err, store.ErrNoTables) && !command.Flags().Changed("schema")):
-		command.PrintErrln("warning: not checked whether stored messages or sagas need a key that is dropped:", err)
-	default:
+	if err != nil {
 		return fmt.Errorf("can't check whether a key that --keep drops is still needed; --force goes on without: %w", err)
 	}
 	var lost []string

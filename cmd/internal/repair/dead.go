@@ -16,6 +16,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
 	sagaletter "github.com/oncebox/oncebox/internal/sagas/letter"
+	"github.com/oncebox/oncebox/internal/stored/errortext"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
@@ -140,7 +141,7 @@ func listLettersCommand() *cobra.Command {
 	command := &cobra.Command{Use: "list", Short: "List dead letters, the newest first", Args: cli.NoArguments}
 	which.add(command)
 	command.Flags().IntVar(&limit, "limit", 50, "maximum number of letters to list")
-	command.Flags().BoolVar(&reasons, "reasons", false, "show the error texts, which may reveal message contents")
+	command.Flags().BoolVar(&reasons, "reasons", false, "show the errors, with their data masked")
 	return cli.Reads(command, func(ctx context.Context, s *cli.Session, _ letterStore, _ []string) error {
 		if limit < 1 {
 			return cli.WrongUse("--limit is less than 1")
@@ -164,7 +165,7 @@ func listLettersCommand() *cobra.Command {
 		for _, one := range found[:min(len(found), limit)] {
 			view := viewOfLetter(one, contracts)
 			if reasons {
-				view.Reason = one.Letter.Reason
+				view.Reason = maskedReason(one.Letter)
 			}
 			views = append(views, view)
 		}
@@ -173,6 +174,18 @@ func listLettersCommand() *cobra.Command {
 		}
 		return s.Print(views, tableOfLetters(views, reasons))
 	})
+}
+
+func maskedReason(letter store.StoredLetter) string {
+	return errortext.Masked(letter.Reason, letter.Class == dedup.ClassInvalidKey)
+}
+
+// shownReason returns the text of an error: masked, unless the operator has asked for it by a flag that is audited.
+func shownReason(s *cli.Session, stored string, revealed bool) string {
+	if revealed {
+		return errortext.Opened(s.Roles().Bounds().Encryption, stored)
+	}
+	return errortext.Masked(stored, false)
 }
 
 // messageView is what a letter holds of its message.
@@ -188,10 +201,10 @@ func showLetterCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use: "show <letter or claim>", Short: "Show a dead letter, and why it was dead-lettered", Args: cobra.ExactArgs(1),
 		Long: "Show a dead letter, and why it was dead-lettered. Pass its id, or its claim id as shown in logs.\n\n" +
-			"By default, only the message's size and metadata names are shown. --payload shows the whole message,\n" +
-			"including any personal or secret data.",
+			"By default, only the message's size, its metadata names and the masked error are shown. --payload shows the whole\n" +
+			"message and error, including any personal or secret data.",
 	}
-	command.Flags().BoolVar(&whole, "payload", false, "show the message itself: metadata and payload")
+	command.Flags().BoolVar(&whole, "payload", false, "show the message itself, and the unmasked error")
 	return cli.Reads(command, func(ctx context.Context, s *cli.Session, st letterStore, args []string) error {
 		id, err := letterNamed(args[0])
 		if err != nil {
@@ -233,7 +246,9 @@ func showLetterCommand() *cobra.Command {
 			// Next says what to do about it, with the command.
 			Next string `json:"next"`
 		}{viewOfLetter(forecast, contracts), append([]string{}, slices.Sorted(maps.Keys(letter.Metadata))...), cli.Size(len(letter.Payload)), nil, undoing.String(), next}
-		view.Reason, view.Type = letter.Reason, contracts.TypeOfWhole(forecast, letter.Payload)
+		if view.Reason, view.Type = maskedReason(letter), contracts.TypeOfWhole(forecast, letter.Payload); whole {
+			view.Reason = shownReason(s, letter.Reason, true)
+		}
 		fields := cli.Table{
 			{"FIELD", "VALUE"},
 			{"letter", view.Letter}, {"consumer", view.Consumer}, {"class", view.Class}, {"reason", sagaletter.WithoutStep(view.Reason)},

@@ -183,9 +183,7 @@ func showRecordCommand() *cobra.Command {
 		}
 		view := fullViewOf(ctx, s, one, found)
 		if one.Record.Status != dedup.Completed { // else it is why an earlier run had failed
-			if view.Reason = one.Reason; !keys {
-				view.Reason = triage.Pattern(one.Reason)
-			}
+			view.Reason = shownReason(s, one.Reason, keys)
 		}
 		switch {
 		case repair.IsUnbooked(one) && repair.CanBook(s.Roles()):

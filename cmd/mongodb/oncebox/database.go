@@ -133,6 +133,11 @@ func (d database) eachCiphertext(ctx context.Context, count func(what string, ci
 			return err
 		}
 	}
+	type record struct{ Answer struct{ Body []byte } }
+	bodies := options.Find().SetProjection(bson.M{"answer.body": 1})
+	if err := each(ctx, d.collection("records"), bson.M{"answer.sealed": true}, bodies, func(found record) { count("stored answers", found.Answer.Body) }); err != nil {
+		return err
+	}
 	sealed, start := bson.M{"data": bson.M{"$regex": "^" + regexp.QuoteMeta(seal.DataPrefix)}}, bson.M{"$substrBytes": bson.A{"$data", len(seal.DataPrefix), 8}}
 	return each(ctx, d.collection("sagas"), sealed, options.Find().SetProjection(bson.M{"start": start}), func(one struct{ Start string }) {
 		ciphertext, _ := base64.StdEncoding.DecodeString(one.Start) // what is altered has no key

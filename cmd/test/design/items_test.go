@@ -137,7 +137,7 @@ func TestItems_TheTableOfDynamoDBIsAsDescribed(t *testing.T) {
 	require.NoError(t, err)
 	client := sdk.New(sdk.Options{BaseEndpoint: &access.Endpoint, Region: access.Region, Credentials: aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) {
 		return aws.Credentials{AccessKeyID: access.KeyID, SecretAccessKey: access.Secret, SessionToken: access.Token}, nil
-	})})
+	})}, dynamodb.Guard)
 	table := "design-" + rand.Text()
 	st, err := dynamodb.New(client, dynamodb.Config{Table: table})
 	require.NoError(t, err)

@@ -95,7 +95,7 @@ func listed(t *testing.T, plan design.Plan, id string, column int) map[string][]
 func mongoStore(t *testing.T, variable string) (*mongodb.Store, *mongo.Database) {
 	url := os.Getenv(variable)
 	require.NotEmpty(t, url, "run this as: go run ./test/env -chromium -mongodb -mongodb-sharded -- go test ./cmd/test/design")
-	client, err := mongo.Connect(options.Client().ApplyURI(url))
+	client, err := mongo.Connect(mongodb.Guard(options.Client().ApplyURI(url)))
 	require.NoError(t, err)
 	db := client.Database("design_" + rand.Text())
 	t.Cleanup(func() {

@@ -11,6 +11,7 @@ import (
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/stored/errortext"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -95,6 +96,7 @@ type Result struct {
 type erasure struct {
 	Action
 	store store.Erasing
+	keys  store.AEAD
 	dry   bool
 
 	sagas    map[string]bool // that were erased, by ID
@@ -123,7 +125,7 @@ func (a Action) perform(ctx context.Context, st *roles.Store, dry bool) (*Result
 		return nil, err
 	}
 	a.Who, a.Why, a.Wait = a.Person.without(a.Who), a.Person.without(a.Why), cmp.Or(a.Wait, repair.DefaultEraseWait)
-	e := &erasure{Action: a, store: st.Erasing, dry: dry}
+	e := &erasure{Action: a, store: st.Erasing, keys: st.Bounds().Encryption, dry: dry}
 	failed := e.run(ctx)
 	summary := fmt.Sprintf("%d erased, %d remaining, %d unsearched, %d near", e.counts[Erased], e.counts[Remains], e.counts[NotSearched], e.counts[NearMatch])
 	if failed != nil {
@@ -187,11 +189,20 @@ func (e *erasure) expire(ctx context.Context) error {
 	return err
 }
 
+func (e *erasure) openErrorTexts(content store.Content) {
+	for i, field := range content.Fields {
+		if field.Name == "reason" || field.Name == "last_error" {
+			content.Fields[i].Value = []byte(errortext.Opened(e.keys, string(field.Value)))
+		}
+	}
+}
+
 // through searches a place, and erases between its chunks.
 func (e *erasure) through(ctx context.Context, place string) (found tally, err error) {
 	for after, first := []string(nil), true; first || after != nil; first = false {
 		var hits []Finding
 		after, err = e.store.Search(ctx, place, after, func(one store.Content) {
+			e.openErrorTexts(one)
 			if hit, is := e.judge(place, one); is {
 				hits = append(hits, hit)
 			}

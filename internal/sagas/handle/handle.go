@@ -11,12 +11,14 @@ import (
 
 // Facts are what a service and its runner both know about an action.
 type Facts struct {
-	// Commands means that the action sends a command. Typed means that a service has made it, so that it needs a topic for answers.
-	Commands, Typed bool
+	// Commands means that the action sends a command.
+	Commands bool
 	// Topic is that of a typed command.
 	Topic string
 	// Event is set if the action waits for an event.
 	Event *Event
+	// Performer is the saga.Performer of a leased action.
+	Performer any
 }
 
 // Event describes the events for which an action waits.

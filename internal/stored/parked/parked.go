@@ -17,6 +17,8 @@ const (
 	Unbooked = "went through, not booked: "
 	// Superseded is the reason of an intent that may have had an effect, and must not run again.
 	Superseded = "a later version of its entity was applied, so it is neither repeated nor booked; an earlier run may have taken effect"
+	// ForOperator comes before the reason of an intent about which no reconciler may decide.
+	ForOperator = "only an operator can decide: "
 	// HandedOver is the reason of a generation that a takeover has ended. The next one keeps its attempts.
 	HandedOver = "handed over: it had no effect, and another handler is to run it"
 	// Foreign comes before the name of the consumer for which a copy was redriven, in the letter of one that may be its successor.
@@ -81,6 +83,9 @@ func Plainly(pattern string) string { return ofReading.ReplaceAllString(pattern,
 
 // IsUnbooked reports whether the reason of a record or a letter begins with [Unbooked].
 func IsUnbooked(reason string) bool { return strings.HasPrefix(reason, Unbooked) }
+
+// IsForOperator reports whether a reason begins with [ForOperator].
+func IsForOperator(reason string) bool { return strings.HasPrefix(reason, ForOperator) }
 
 // IsForeign reports whether it begins with [Foreign].
 func IsForeign(reason string) bool { return strings.HasPrefix(reason, Foreign) }

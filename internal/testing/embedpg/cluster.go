@@ -126,9 +126,7 @@ func (c *cluster) arguments(port int, config Config) []string {
 		"unix_socket_directories": c.dir,
 	}
 	if !config.Durable {
-		for _, name := range []string{"fsync", "synchronous_commit", "full_page_writes"} {
-			settings[name] = "off"
-		}
+		maps.Copy(settings, map[string]string{"fsync": "off", "full_page_writes": "off", "synchronous_commit": "local"})
 	}
 	maps.Copy(settings, config.Settings)
 	arguments := []string{"-D", c.data()}

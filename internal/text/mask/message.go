@@ -14,12 +14,16 @@ var (
 	escapes = regexp.MustCompile(`(?:\\u[[:xdigit:]]{4}|\\[^u])+`)
 	// memberName is that of a member in JSON.
 	memberName = regexp.MustCompile(`"(?:[^"\\]|\\.)*"\s*:`)
+	// ownPattern begins the patterns in which all words outside quotations are oncebox's own.
+	ownPattern = regexp.MustCompile(`^(payload of # bytes |type ("[^"]*"|#)( or type "[^"]*")* has no handler|only an operator can decide: )`)
+	// smallWords say nothing about a person, and an error makes no sense without them.
+	smallWords = setOf(strings.Fields("a an and are as at be been but by for from has have if in is it its no nor not of on or so than that the this to was with without")...)
 )
 
 // Without masks each further word of a [Pattern] that is also in one of the texts of its message, such as a person's name that an
 // error does not quote. The names of JSON members don't count. The cost grows linearly with the texts.
 func Without(pattern string, texts ...string) string {
-	inMessage := make(map[string]bool)
+	inMessage, isOwn := make(map[string]bool), ownPattern.MatchString(pattern)
 	for _, word := range inPattern.FindAllString(pattern, -1) {
 		inMessage[word] = false
 	}
@@ -40,7 +44,7 @@ func Without(pattern string, texts ...string) string {
 		}
 	}
 	return inPattern.ReplaceAllStringFunc(pattern, func(word string) string {
-		if inMessage[word] && word != "a" { // the article says nothing
+		if inMessage[word] && !smallWords[word] && (!isOwn || word[0] == '"') {
 			return "#"
 		}
 		return word

@@ -25,6 +25,15 @@ func (s *Store) EachCiphertext(ctx context.Context, see func(what string, cipher
 		}
 		return err == nil
 	})
+	if read = cmp.Or(read, err); read == nil {
+		read = visit(ctx, s, endedRecords, span, func(d *intent) bool {
+			var record *rules.Record
+			if record, err = s.withAnswer(ctx, d); err == nil && record.Answer.Sealed {
+				see("stored answers", record.Answer.Body)
+			}
+			return err == nil
+		})
+	}
 	return failed("read ciphertexts", cmp.Or(read, err))
 }
 

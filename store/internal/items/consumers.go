@@ -88,17 +88,29 @@ func (s *Store) lastKnown(consumer store.Consumer) known {
 	return last
 }
 
-// learn keeps a reading. A consumer's item never expires, so the table has lost it if it is gone, or was made again.
-func (s *Store) learn(ctx context.Context, consumer store.Consumer, now known) {
-	now.answered = time.Now()
-	found, _ := s.consumers.Swap(rules.NameOf(consumer), now)
-	before, _ := found.(known)
-	if s.config.OnLoss == nil || before.consumerDoc == nil || now.asked.Before(before.answered) { // readings can overtake each other
-		return
+// distrustedAfterLoss is for how long after a loss nothing runs that does not show its age, such as a client's retry. An operator can prolong that.
+const distrustedAfterLoss = time.Hour
+
+// learn keeps a reading, and returns it. A consumer's item never expires, so the table has lost it if it is gone, or was made again.
+// Such a reading counts only once the claims are distrusted.
+func (s *Store) learn(ctx context.Context, consumer store.Consumer, now known) (_ known, err error) {
+	before := s.lastKnown(consumer)
+	isLost := before.consumerDoc != nil && !now.asked.Before(before.answered) && // readings can overtake each other
+		(now.consumerDoc == nil || now.Since.UnixMicro() != before.Since.UnixMicro() && now.Distrusted.IsZero())
+	if isLost && !s.config.MayForget && !consumer.Shadow {
+		now.consumerDoc, err = s.distrust(ctx, store.DistrustOrder{
+			Consumer: consumer.Name, For: distrustedAfterLoss, Lost: true, Who: "oncebox", Why: "the server has lost its claims",
+		})
+		if err != nil {
+			return before, err
+		}
 	}
-	if now.consumerDoc == nil || now.Since.UnixMicro() != before.Since.UnixMicro() && now.Distrusted.IsZero() {
+	now.answered = time.Now()
+	s.consumers.Store(rules.NameOf(consumer), now)
+	if isLost && s.config.OnLoss != nil {
 		s.config.OnLoss(ctx, consumer.Name)
 	}
+	return now, nil
 }
 
 // register declares the life of a consumer's claims, and returns it.
@@ -132,7 +144,7 @@ func (s *Store) declare(ctx context.Context, consumer store.Consumer, length tim
 		return nil
 	})
 	if err == nil {
-		s.learn(ctx, consumer, known{consumerDoc: d, asked: asked})
+		_, err = s.learn(ctx, consumer, known{consumerDoc: d, asked: asked})
 	}
 	return err
 }
@@ -160,7 +172,9 @@ func (s *Store) findConsumer(ctx context.Context, consumer store.Consumer) (foun
 			if last.consumerDoc, err = get[consumerDoc](ctx, s, consumerKey(consumer)); err != nil {
 				return err
 			}
-			s.learn(ctx, consumer, last)
+			if last, err = s.learn(ctx, consumer, last); err != nil {
+				return err
+			}
 		}
 		if last.consumerDoc != nil {
 			found = last.at(s.now())
@@ -188,9 +202,16 @@ func (s *Store) Distrust(ctx context.Context, order store.DistrustOrder) error {
 	if err := rules.CheckAuthor(doing, order.Who, order.Why); err != nil {
 		return err
 	}
-	err := s.change(ctx, doing, func(e *edit) error {
-		d, err := load[consumerDoc](ctx, e, consumerKey(store.Consumer{Name: order.Consumer}))
-		if err != nil {
+	if _, err := s.distrust(ctx, order); err != nil {
+		return err
+	}
+	deadline.Sleep(ctx, trustedFor)
+	return failed(doing, ctx.Err())
+}
+
+func (s *Store) distrust(ctx context.Context, order store.DistrustOrder) (d *consumerDoc, err error) {
+	err = s.change(ctx, "distrust claims", func(e *edit) (err error) {
+		if d, err = load[consumerDoc](ctx, e, consumerKey(store.Consumer{Name: order.Consumer})); err != nil {
 			return err
 		}
 		if d == nil && !order.Lost {
@@ -202,11 +223,7 @@ func (s *Store) Distrust(ctx context.Context, order store.DistrustOrder) error {
 		e.note(store.TrailEntry{About: store.AboutClaim, Consumer: order.Consumer, Verb: store.VerbDistrust, Who: order.Who, Why: order.Why})
 		return nil
 	})
-	if err != nil {
-		return err
-	}
-	deadline.Sleep(ctx, trustedFor)
-	return failed(doing, ctx.Err())
+	return d, err
 }
 
 // ranks returns the span of each consumer in a list by consumers, or of the named one.

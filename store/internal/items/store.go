@@ -31,6 +31,8 @@ type Config struct {
 	AnswersApart bool
 	// OnLoss, unless nil, is called when the table no longer has a consumer that this process has seen in it.
 	OnLoss func(ctx context.Context, consumer string)
+	// MayForget means that the program accepts such a loss. Otherwise the store distrusts the consumer's claims.
+	MayForget bool
 
 	// Grace is how long claims are kept beyond their retention.
 	Grace time.Duration
@@ -165,7 +167,7 @@ func (s *Store) Encrypts() bool { return seal.Encrypts(s.keys) }
 
 // Bounds returns the largest answer, and the skew; see [store.Bounded].
 func (s *Store) Bounds() store.Bounds {
-	return store.Bounds{ValueBytes: s.config.AnswerBytes, Skew: s.config.Skew, SelfExpiring: true}
+	return store.Bounds{ValueBytes: s.config.AnswerBytes, Skew: s.config.Skew, SelfExpiring: true, Encryption: s.config.Encryption}
 }
 
 // MaxUnits returns 0, since a handler holds no connection; see [store.Limited].

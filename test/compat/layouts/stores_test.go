@@ -84,7 +84,7 @@ func openDynamoDB(t *testing.T, name string, keys store.AEAD) place {
 		Credentials: aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) {
 			return aws.Credentials{AccessKeyID: access.KeyID, SecretAccessKey: access.Secret, SessionToken: access.Token}, nil
 		}),
-	})
+	}, dynamodb.Guard)
 	st, err := dynamodb.New(client, dynamodb.Config{Table: name, Encryption: keys})
 	require.NoError(t, err)
 	return place{

@@ -180,6 +180,7 @@ func (s scene) claims(ctx context.Context) {
 	s.handle(ctx, strict, nil)
 	s.handle(ctx, newClaim(time.Time{}), func(ctx context.Context) { must2(s.st.PeekClaim(ctx, newClaim(time.Time{}))) })
 	must2(s.st.AppliedVersion(ctx, entity))
+	must2(s.st.SwapCaller(ctx, store.Claim{Consumer: strict.Consumer, Entity: entity}, "", "caller"))
 	check(s.st.NoteStale(ctx, store.Claim{Entity: entity, Version: 1}))
 	for _, dry := range []bool{true, false} {
 		must(s.st.ResetVersions(ctx, store.VersionOrder{Consumer: billing.Name, Entity: entity, Who: who, Why: why, Dry: dry}))

@@ -96,6 +96,7 @@ func (s *services) causes() map[string]func() {
 		"OnceboxSweeperFailing":         func() {}, // it has lost its database
 		"OnceboxCleanupStopped":         s.stopSweep,
 		"OnceboxTransactionOpen":        shop.leaveOpen,
+		"OnceboxWebhooksRefused":        s.sender.refuseWebhooks,
 		"OnceboxPoolExhausted":          s.narrow.crowd,
 		"OnceboxSilent": func() {
 			for _, one := range []*service{shop, s.sender, s.narrow, s.lost} {

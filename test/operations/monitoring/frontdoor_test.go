@@ -34,6 +34,15 @@ func (s *service) takeWebhooks() {
 	})
 }
 
+// refuseWebhooks has a sender whose secret the endpoint lacks.
+func (s *service) refuseWebhooks() {
+	ingest, err := webhook.New(s.store, webhook.Config{Name: "payments", Topic: "payments", OnAnswer: s.metrics.Webhook, Sender: webhook.Stripe("whsec_former")})
+	require.NoError(s.t, err)
+	s.often(often, func(ctx context.Context) {
+		ingest.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodPost, "/", strings.NewReader("{}")))
+	})
+}
+
 // takeRequests has a client that sends each request twice.
 func (s *service) takeRequests() {
 	guard, err := httpguard.New(s.store, httpguard.Config{

@@ -61,8 +61,8 @@ func (p *pair) start(ctx context.Context) (*redisd.Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	// No server is started again, so the disk does not matter. A higher hz ends a full synchronisation sooner.
-	return redisd.Start(ctx, redisd.Config{Dir: dir, Settings: []string{"--appendfsync", "no", "--hz", "200"}})
+	// A higher hz ends a full synchronisation sooner.
+	return redisd.Start(ctx, redisd.Config{Dir: dir, Settings: []string{"--hz", "200"}})
 }
 
 // replicate returns when a new replica gets the primary's writes.

@@ -153,7 +153,7 @@ func onDynamoDB(t *testing.T) (*dynamodb.Store, operator, *sdk.Client) {
 		Credentials: aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) {
 			return aws.Credentials{AccessKeyID: access.KeyID, SecretAccessKey: access.Secret, SessionToken: access.Token}, nil
 		}),
-	})
+	}, dynamodb.Guard)
 	table := "test-" + rand.Text()[:10]
 	t.Cleanup(func() { _, _ = client.DeleteTable(context.Background(), &sdk.DeleteTableInput{TableName: &table}) })
 	o := operatorOf(t, dynamoCommand, "ONCEBOX_DYNAMODB_TABLE="+table, dynamotest.Variable+"="+access.Endpoint, "AWS_EC2_METADATA_DISABLED=true",

@@ -59,7 +59,7 @@ func TestRun_WaitsForDynamoDBButNotWithAWrongKey(t *testing.T) {
 		if status == 0 {
 			server.Close()
 		}
-		client := sdk.New(sdk.Options{BaseEndpoint: &server.URL, Region: "local", Credentials: aws.AnonymousCredentials{}, Retryer: aws.NopRetryer{}})
+		client := sdk.New(sdk.Options{BaseEndpoint: &server.URL, Region: "local", Credentials: aws.AnonymousCredentials{}, Retryer: aws.NopRetryer{}}, dynamodb.Guard)
 		st, err := dynamodb.New(client, dynamodb.Config{Table: "shop"})
 		require.NoError(t, err)
 		return refusalOf(t, oncebox.On(st))

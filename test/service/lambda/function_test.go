@@ -112,7 +112,7 @@ func (f *function) openDynamoDB(ctx context.Context) error {
 		Credentials: aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) {
 			return aws.Credentials{AccessKeyID: at.KeyID, SecretAccessKey: at.Secret, SessionToken: at.Token}, nil
 		}),
-	})
+	}, dynamodb.Guard)
 	st, err := dynamodb.New(client, dynamodb.Config{Table: f.Name, SkewBuffer: time.Second})
 	f.store, f.requests = st, func() any { return f.dynamo.Counts() }
 	f.remove = func() { _, _ = client.DeleteTable(ctx, &awsdb.DeleteTableInput{TableName: &f.Name}) }

@@ -43,7 +43,7 @@ func TestRead_ConsumersAndSagasAreAsTheyReport(t *testing.T) {
 	require.NoError(t, st.SaveSagaRules(t.Context(), store.Consumer{Name: "checkout", Retention: day}, 2, rules))
 
 	facts := read(t, db)
-	require.Equal(t, 14, facts.Schema.Is)
+	require.Equal(t, 15, facts.Schema.Is)
 	require.Len(t, facts.Actions, 3)
 	billing, payments, checkout := facts.Actions[0], facts.Actions[1], facts.Actions[2]
 	require.Equal(t, design.Transaction, billing.Guard.Is)

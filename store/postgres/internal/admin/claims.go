@@ -163,7 +163,7 @@ RETURNING id`
 const registerLost = `
 INSERT INTO oncebox.consumer (name, shadow, retention)
 SELECT $1::text, false, interval '0'
-FROM set_config('oncebox_new.namespace', coalesce((SELECT ` + db.OwnNamespace + ` FROM oncebox.consumer ORDER BY id DESC LIMIT 1), ''), true)
+FROM set_config('oncebox_new.namespace', coalesce((SELECT ` + db.OwnNamespace + ` FROM oncebox.consumer ORDER BY id DESC LIMIT 1), ` + db.DatabaseNamespace + `), true)
 ON CONFLICT DO NOTHING`
 
 // Distrust records that a consumer's claims may be missing; see [store.Repairs].

@@ -19,7 +19,7 @@ import (
 // readDefaults reads the connection's default transaction settings, and looks for functions that set the role.
 // readServer also identifies the server.
 const readDefaults = `
-SELECT current_setting('default_transaction_isolation') = 'read committed',
+SELECT current_setting('default_transaction_isolation') = 'read committed' AND current_setting('synchronous_commit') <> 'off',
        (1000 * extract(epoch FROM current_setting('idle_in_transaction_session_timeout')::interval))::bigint,
        EXISTS (SELECT FROM pg_proc WHERE oid >= 16384 AND prosrc ~* $$set\s+(session\s+)?role|set_config\s*\(\s*'role'|execute[^;]*\mrole\M|session[\s_]+authorization$$)`
 
@@ -31,7 +31,7 @@ const readServer = readDefaults + `,` + readTimeline
 // They are read again after a handler's SET, and after a minute to catch other changes, such as a
 // server reload. Until then a handler may run with the changed setting, but claims remain correct.
 type Defaults struct {
-	readCommitted bool
+	isUsual       bool  // READ COMMITTED, and a COMMIT waits for the disk
 	idleMillis    int64 // 0: no limit
 	RoleFunctions bool  // a function of the database may change the session's role
 	readAt        time.Time
@@ -63,11 +63,11 @@ func (s PgxSource) DefaultsOf(ctx context.Context, conn *pgx.Conn) (Defaults, er
 	read, at := Defaults{readAt: time.Now()}, timeline{}
 	err := errNotAsked
 	if !s.seen.unanswered.Load() {
-		err = conn.QueryRow(ctx, readServer).Scan(&read.readCommitted, &read.idleMillis, &read.RoleFunctions, &at.cluster, &at.number)
+		err = conn.QueryRow(ctx, readServer).Scan(&read.isUsual, &read.idleMillis, &read.RoleFunctions, &at.cluster, &at.number)
 	}
 	if errors.Is(err, errNotAsked) || Refused(err) {
 		asked := err
-		if err = conn.QueryRow(ctx, readDefaults).Scan(&read.readCommitted, &read.idleMillis, &read.RoleFunctions); err == nil {
+		if err = conn.QueryRow(ctx, readDefaults).Scan(&read.isUsual, &read.idleMillis, &read.RoleFunctions); err == nil {
 			s.seen.notAnswered(asked)
 		}
 	}
@@ -90,11 +90,11 @@ func ForgetDefaults(conn *pgx.Conn, tag pgconn.CommandTag) {
 	}
 }
 
-// Suits reports whether the claim can be taken as the session is: in READ COMMITTED, with a
+// Suits reports whether the claim can be taken as the session is: durably, in READ COMMITTED, with a
 // limit that leaves the handler its time and frees the key at most a second later than asked.
 func (d Defaults) Suits(claim store.Claim) bool {
 	idle := time.Duration(d.idleMillis) * time.Millisecond
-	return d.readCommitted && !IsStrict(claim.Isolation) && claim.IdleTimeout > 0 && claim.IdleTimeout <= idle && idle <= claim.IdleTimeout+time.Second
+	return d.isUsual && !IsStrict(claim.Isolation) && claim.IdleTimeout > 0 && claim.IdleTimeout <= idle && idle <= claim.IdleTimeout+time.Second
 }
 
 // Begin are the options of BEGIN for the claim.

@@ -65,9 +65,8 @@ func orNull(id [16]byte) pgtype.UUID { return pgtype.UUID{Bytes: id, Valid: id !
 // lockLane orders all changes to which row of a lane is the first. The statement after it sees those before. The
 // transaction's COMMIT waits for the disk, since a row may be the only copy, and a frozen process loses the lock.
 const lockLane = `
-SELECT set_config('idle_in_transaction_session_timeout', '10s', true),
-       set_config('synchronous_commit', CASE setting WHEN 'off' THEN 'on' ELSE setting END, true), pg_advisory_xact_lock($1)
-FROM current_setting('synchronous_commit') AS setting`
+SELECT set_config('idle_in_transaction_session_timeout', '10s', true), pg_advisory_xact_lock($1)
+WHERE ` + db.Durable
 
 func (s *Store) lock(lane [16]byte) db.Call {
 	return db.Call{SQL: lockLane, Args: []any{db.OrderingLock(s.db.Schema, "\x00lane"+string(lane[:]))}, Each: db.SkipRow}

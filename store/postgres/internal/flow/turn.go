@@ -292,3 +292,22 @@ func (s *Store) AppliedVersion(ctx context.Context, entity [16]byte) (version in
 	}
 	return version, err == nil, db.Unavailable("read version", err)
 }
+
+const swapCaller = `
+INSERT INTO oncebox.inbox_version AS applied (entity, consumer, version, caller)
+VALUES ($1, $2, $3, $5)
+ON CONFLICT ON CONSTRAINT inbox_version_once
+DO UPDATE SET caller = CASE coalesce(applied.caller, $4) WHEN $4 THEN excluded.caller ELSE applied.caller END
+RETURNING caller, version`
+
+// SwapCaller changes the caller of an entity; see [store.Versioned].
+func (s *Store) SwapCaller(ctx context.Context, claim store.Claim, former, next string) (caller string, turn store.Turn, err error) {
+	consumer, err := s.db.Register(ctx, claim.Consumer)
+	if err != nil {
+		return "", turn, err
+	}
+	var applied int64
+	read := func(scan func(...any) error) error { return scan(&caller, &applied) }
+	err = s.db.Pipeline(ctx, s.call(swapCaller, read, db.UUIDOf(claim.Entity), consumer.ID, int64(math.MinInt64), former, next))
+	return caller, store.Turn{Stale: applied > claim.Version}, db.Unavailable("swap caller", err)
+}

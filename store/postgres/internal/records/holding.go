@@ -21,7 +21,7 @@ import (
 // lockKey also limits how long the transaction may be left idle. It asks for a transaction ID, which a standby refuses.
 const lockKey = `
 SELECT pg_try_advisory_xact_lock($1)
-WHERE pg_current_xact_id() IS NOT NULL
+WHERE pg_current_xact_id() IS NOT NULL AND ` + db.Durable + `
   AND set_config('idle_in_transaction_session_timeout', coalesce($2, current_setting('idle_in_transaction_session_timeout')), true) IS NOT NULL`
 
 // hasRecord is a statement of its own, so that it sees what the last holder of the lock has committed.

@@ -20,7 +20,7 @@ SET status = CASE WHEN $3 = '' THEN 'COMPLETED' ELSE 'FAILED' END, failure_class
     locked_until = NULL, released = false, completed_at = oncebox.clock(), expires_at = oncebox.clock() + make_interval(secs => $5),
     response_code = nullif($6::integer, 0), response_header = $7::jsonb, response_body = $8, response_sealed = $9,
     response_omitted = $10, response_digest = $11, response_expires_at = oncebox.clock() + make_interval(secs => $12)
-WHERE claim_id = $1 AND lock_version = $2 AND ` + inProgress + `
+WHERE claim_id = $1 AND lock_version = $2 AND ` + inProgress + ` AND ` + db.Durable + `
 RETURNING set_config('idle_in_transaction_session_timeout', coalesce($13, current_setting('idle_in_transaction_session_timeout')), true)`
 
 // SettleCall makes a record terminal. It returns a row if the lease was still held.

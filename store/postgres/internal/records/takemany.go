@@ -19,7 +19,8 @@ import (
 // made once, though the arrays differ in length, and they search for each row even if the table is small by then.
 const groupSettings = `
 SELECT set_config('lock_timeout', '100ms', true), set_config('plan_cache_mode', 'force_generic_plan', true),
-       set_config('enable_seqscan', 'off', true)`
+       set_config('enable_seqscan', 'off', true)
+WHERE ` + db.Durable
 
 // takeMany inserts the records that don't exist.
 //

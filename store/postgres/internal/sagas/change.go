@@ -29,7 +29,7 @@ WITH opened AS (
          $10, $11, $12, $13, $14::json, $15, $16, $17, $18::json
   FROM oncebox.consumer
   CROSS JOIN (SELECT oncebox.clock() AS now OFFSET 0) AS clock
-  WHERE consumer.name = $1 AND consumer.shadow = $2 AND consumer.retention >= make_interval(secs => $3)
+  WHERE consumer.name = $1 AND consumer.shadow = $2 AND consumer.retention >= make_interval(secs => $3) AND ` + db.Durable + `
     AND (SELECT id FROM oncebox.saga` + db.ByIndex + ` WHERE id = ANY (ARRAY[$4::uuid]) ORDER BY id LIMIT 1) IS NULL
   ON CONFLICT ON CONSTRAINT saga_once DO NOTHING
   RETURNING id, created_at, ended_at, version, definition, consumer
@@ -97,7 +97,8 @@ func openingArgs(o store.SagaOpening, data string) []any {
 // left idle.
 const lockSaga = `
 SELECT ` + sagaColumns + `,
-       set_config('idle_in_transaction_session_timeout', coalesce($2, current_setting('idle_in_transaction_session_timeout')), true)` + fromSaga + `
+       CASE WHEN ` + db.Durable + `
+       THEN set_config('idle_in_transaction_session_timeout', coalesce($2, current_setting('idle_in_transaction_session_timeout')), true) END` + fromSaga + `
 FOR NO KEY UPDATE OF saga`
 
 // LockCall locks an instance and reads it. idle is from [db.Limit]. It leaves into as it is when there is none.

@@ -57,7 +57,7 @@ func openBed(ctx context.Context) (b *bed, err error) {
 }
 
 func (b *bed) openSide(ctx context.Context, sharded bool, url string) error {
-	client, err := mongo.Connect(options.Client().ApplyURI(url))
+	client, err := mongo.Connect(mongodb.Guard(options.Client().ApplyURI(url)))
 	if err != nil {
 		return errors.New("MongoDB has no address; `make` runs commands behind test/env, which starts the servers")
 	}
@@ -102,9 +102,7 @@ func (b *bed) close(ctx context.Context) {
 func (b *bed) storeFor(on *side, p program) (*mongodb.Store, error) {
 	with, config := options.Client().ApplyURI(on.url), mongodb.Config{}
 	with.SetDialer(&cutter{unasked: p.has("cut")})
-	if !p.has("unguarded") {
-		mongodb.Guard(with)
-	}
+	mongodb.Guard(with)
 	if p.has("encrypted") {
 		config.Encryption = b.keys
 	}

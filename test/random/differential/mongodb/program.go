@@ -44,7 +44,7 @@ func (p program) String() string {
 
 // wirings are the options, with their likelihood in percent. The trial knows them by name.
 var wirings = map[string]int{
-	"batch": 50, "lanes": 50, "leased": 20, "defer": 40, "encrypted": 30, "sharded": 40, "unguarded": 30, "versioned": 20, "cut": 30,
+	"batch": 50, "lanes": 50, "leased": 20, "defer": 40, "encrypted": 30, "sharded": 40, "versioned": 20, "cut": 30,
 	"redrive": 30, "replay": 30, "handle-all": 25, "cqrs": 20,
 }
 

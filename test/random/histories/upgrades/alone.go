@@ -21,17 +21,8 @@ type due struct {
 	kept bool
 }
 
-// intent is the same for messages with one key.
+// intent is the same for messages with one key, and so is their provider key: each new database has its own namespace.
 func (d due) intent() string { return fmt.Sprint(d.Database, d.Kind, " ", d.Name) }
-
-// providerKey is the same for payments that the provider takes for one. The program sets no namespace, so only a secret keeps
-// those of its two databases apart; see "Namespaces" in docs/scale.md.
-func (d due) providerKey(consumer script.Step) string {
-	if consumer.Has("secret") {
-		return d.intent()
-	}
-	return d.Name
-}
 
 // passes reports whether a later message is stale after this one.
 func (d due) passes(later due) bool {
@@ -107,14 +98,14 @@ func account(consumer script.Step, all []due, left map[item]int) (first *fault) 
 	if consumer.Name != "payments" && consumer.Name != "selling" {
 		return first
 	}
-	return cmp.Or(first, accountCharges(consumer, append(applied, slices.DeleteFunc(all, func(one due) bool { return !one.kept })...), left))
+	return cmp.Or(first, accountCharges(append(applied, slices.DeleteFunc(all, func(one due) bool { return !one.kept })...), left))
 }
 
 // accountCharges takes one charge for each provider key. What is booked must be paid, and what is kept may be.
-func accountCharges(consumer script.Step, all []due, left map[item]int) (first *fault) {
+func accountCharges(all []due, left map[item]int) (first *fault) {
 	paid := map[string]string{}
 	for _, one := range all {
-		key, charge := one.providerKey(consumer), item{0, one.Consumer, charged, one.ID, one.Cents}
+		key, charge := one.intent(), item{0, one.Consumer, charged, one.ID, one.Cents}
 		if paid[key] == "" && left[charge] > 0 {
 			left[charge]--
 			paid[key] = one.Cents

@@ -19,6 +19,10 @@ func (c *client) Append(ctx context.Context, messages ...store.Message) error {
 
 func (c *client) Appended() (rung <-chan struct{}, stop func()) { return c.store.Appended() }
 
+func (c *client) SwapCaller(ctx context.Context, claim store.Claim, former, next string) (string, store.Turn, error) {
+	return askTwo(ctx, c.call, func() (string, store.Turn, error) { return c.store.SwapCaller(ctx, claim, former, next) })
+}
+
 func (c *client) AppliedVersion(ctx context.Context, entity [16]byte) (version int64, has bool, err error) {
 	return askTwo(ctx, c.call, func() (int64, bool, error) { return c.store.AppliedVersion(ctx, entity) })
 }
