@@ -86,7 +86,9 @@ func newBank(l *ledger, setup words) *bank {
 	b := &bank{ledger: l, api: apis[setup.OneOf("stripe", "adyen", "paypal", "checkout-com", "gocardless")]}
 	b.fake = fakeprovider.New(b.profile, fakeprovider.Config{OnCharge: func(made fakeprovider.Charge) {
 		kind, id, _ := strings.Cut(made.Intent, " ")
-		b.movements = append(b.movements, movement{kind, id, made.Key, made.Reference})
+		if kind != neighbours {
+			b.movements = append(b.movements, movement{kind, id, made.Key, made.Reference})
+		}
 	}})
 	return b
 }

@@ -31,6 +31,16 @@ type program struct {
 	// keys count as ended. Nobody removes the names from accepted.
 	keysMayChange bool
 	accepted      []string
+	// renamed has the former names of the performers, endpoints and webhooks that have a new one.
+	renamed words
+}
+
+// nameOf returns today's name of a performer, an endpoint or a webhook.
+func (p program) nameOf(first string) string {
+	if p.renamed.Has(first) {
+		return first + "-2"
+	}
+	return first
 }
 
 func (p program) configure(c *oncebox.Settings, r reader, database int) {
@@ -195,6 +205,21 @@ func (w *world) rekey(s step) {
 	w.program.keysMayChange = true
 	w.program.rekeyed = true
 	w.restart(shop, false)
+}
+
+// rename gives a performer, an endpoint or a webhook a new name. The team just deploys the change, and rolls back if it is refused.
+func (w *world) rename(s step) {
+	shop, former := w.homes["shop"], w.program.renamed
+	if former.Has(s.Name) || !w.isUp(shop) {
+		return
+	}
+	w.halt(shop)
+	w.program.renamed = slices.Concat(former, words{s.Name})
+	if err := w.launchOnce(shop); err != nil {
+		w.tell("it is refused: %v", err)
+		w.program.renamed = former
+	}
+	w.supervise()
 }
 
 // fix ends the causes for which messages have failed so far, and those of the pauses. Credits get their handler.

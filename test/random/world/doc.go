@@ -9,7 +9,8 @@
 //	world.go      plays a story: time and outages. end.go mends all, and asks for the verdict
 //	process.go    starts, stops and kills the processes of a database
 //	program.go    the mall's services. deploy.go changes them. loops.go has the program's own loops
-//	producers.go  what comes from outside. bank.go is the payment provider, and refusals.go a broker that refuses events
+//	producers.go  what comes from outside. bank.go is the payment provider, neighbour.go another shop on its account,
+//	              and refusals.go a broker that refuses events
 //	operator.go   follows `oncebox stuck`. payments.go and restore.go have the longer procedures
 //	ledger.go     what is owed, by the story alone
 //	judge.go      compares that with the books and the bank, events.go with the broker, and letters.go with the operator's work

@@ -111,4 +111,8 @@ var mendedStories = []string{
 	"open mall; fix all; fix all; cancel c1; send o2; promote depot; fix all; upset bank; send o3; fill invoices; retry b1; away broker; attend all; resend o2; away depot; wait 20m",
 	"open mall paying; deploy shop hold; promote shop; send o3 credit; fix all",
 	"checkout c1 flaky; backup shop; pause answering; restore payments; resume all; sleep 960h",
+	"request r1; rename asking; retry r1",
+	"kill shop 2; request r1; rename asking; retry r1",
+	"upset bank; checkout c1 direct; rename charging",
+	"open mall paypal; buy b1 neighbour",
 }

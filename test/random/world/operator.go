@@ -385,7 +385,7 @@ func (o operator) putRight(l letter) {
 func (o operator) decideSaga(one store.Saga) {
 	of := o.ledger.intent(one.Key.ID)
 	o.tell("saga %s: %s at %s, undoing %t: %s", of.Name, one.Status, one.Step, one.Undoing, one.Reason)
-	unknown, _ := o.store.Resolver.Unresolved(context.Background(), performer, 0, 0, most) // it fails if the shop has none
+	unknown, _ := o.store.Resolver.Unresolved(context.Background(), o.program.nameOf(performer), 0, 0, most) // it fails if the shop has none
 	for _, record := range unknown {
 		o.decideRecord(record.ClaimID)
 	}

@@ -78,7 +78,7 @@ func (o operator) movementOfCall(record store.RecordState) movement {
 	check(err)
 	i := slices.IndexFunc(unknown, func(one store.Unresolved) bool { return one.ClaimID == record.ClaimID })
 	switch {
-	case i >= 0 && record.Consumer.Name == cashier:
+	case i >= 0 && record.Consumer.Name == o.program.nameOf(cashier):
 		return movement{kind: "charge", id: unknown[i].Key.ID}
 	case i >= 0 && record.Consumer.Name == collector:
 		return movement{kind: "charge", id: unknown[i].Key.Scope}
@@ -89,7 +89,7 @@ func (o operator) movementOfCall(record store.RecordState) movement {
 			}
 		}
 		return movement{}
-	case i < 0 || record.Consumer.Name != performer:
+	case i < 0 || record.Consumer.Name != o.program.nameOf(performer):
 		return movement{}
 	}
 	instance, err := o.store.Sagas.FindSaga(ctx, record.Saga)
@@ -178,7 +178,7 @@ func (o operator) reconcileRestore(backup time.Time) bool {
 	}
 	for word, consumer := range map[string]string{"direct": performer, "buy": cashier, "dues": collector} {
 		if o.shopPays(word) {
-			action.Release = append(action.Release, consumer)
+			action.Release = append(action.Release, o.program.nameOf(consumer))
 		}
 	}
 	for i, one := range o.bank.statement() {

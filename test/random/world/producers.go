@@ -123,9 +123,12 @@ func (w *world) call(s step) {
 	}
 }
 
-// buy is a request whose leased handler calls the bank.
+// buy is a request whose leased handler calls the bank. With "neighbour", another shop has had a request with its key before.
 func (w *world) buy(s step) {
 	if w.shopPays("buy") {
+		if s.Has("neighbour") && w.ledger.intent(s.Name).Verb == "" {
+			w.buyAtNeighbour(s.Name)
+		}
 		w.call(s)
 	}
 }

@@ -413,7 +413,7 @@ func (s service[Tx]) addSagas(selling reader) {
 		add("layaway", reserving, s.awaiting("layaway", "deposit"), s.awaiting("layaway", "balance"), confirming)
 	}
 	if s.world.shopPays("direct") {
-		by, move := s.Performer(performer, s.recovery()), s.world.bank.client(s.process.link.Killed())
+		by, move := s.Performer(s.process.program.nameOf(performer), s.recovery()), s.world.bank.client(s.process.link.Killed())
 		calling := func(kind string) saga.Action[purchase] {
 			return saga.Leased(by, func(ctx context.Context, p *purchase) error { return move(ctx, kind, p.ID) })
 		}
@@ -465,7 +465,7 @@ func (w *world) askBank(_ context.Context, p *purchase) (bool, error) {
 }
 
 func (s service[Tx]) openDoors() {
-	endpoint := s.Endpoint(httpguard.Config{Name: "asking", Scope: httpguard.Everyone, PredictableKeys: true}, func(w http.ResponseWriter, r *http.Request, tx Tx) {
+	endpoint := s.Endpoint(httpguard.Config{Name: s.process.program.nameOf("asking"), Scope: httpguard.Everyone, PredictableKeys: true}, func(w http.ResponseWriter, r *http.Request, tx Tx) {
 		var n note
 		err := json.NewDecoder(r.Body).Decode(&n)
 		if err := errors.Join(err, oncebox.Publish(r.Context(), topicNotes, n), s.book(r.Context(), tx, "request", n.ID)); err != nil {
@@ -474,7 +474,7 @@ func (s service[Tx]) openDoors() {
 		}
 		w.WriteHeader(http.StatusCreated)
 	})
-	hook := s.Webhook(webhook.Config{Name: "hearing", Topic: topicNotes, Sender: webhook.Sender{
+	hook := s.Webhook(webhook.Config{Name: s.process.program.nameOf("hearing"), Topic: topicNotes, Sender: webhook.Sender{
 		Name:      "carrier",
 		Signature: webhook.VerifierFunc(func(context.Context, *webhook.Request) error { return nil }),
 		Events: webhook.ReaderFunc(func(r *webhook.Request) ([]webhook.Event, error) {
@@ -486,7 +486,7 @@ func (s service[Tx]) openDoors() {
 
 func (s service[Tx]) openCashier() {
 	move := s.world.bank.client(s.process.link.Killed())
-	config := httpguard.Config{Name: cashier, Scope: httpguard.Everyone, PredictableKeys: true, Recovery: s.recovery(), BusyHold: time.Second}
+	config := httpguard.Config{Name: s.process.program.nameOf(cashier), Scope: httpguard.Everyone, PredictableKeys: true, Recovery: s.recovery(), BusyHold: time.Second}
 	s.process.doors["buy"] = s.Guard(config, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := move(r.Context(), "charge", r.Header.Get("Idempotency-Key")); err != nil {
 			http.Error(w, err.Error(), http.StatusBadGateway)

@@ -79,7 +79,7 @@ var verbs = []verb{
 	{"checkout", 10, (*world).checkout, "next c", []string{"55 transfer transfer layaway direct", "35 no-stock declined declined failing flaky", "30 split", refusals, "30 quick"}},
 	{"pay", 6, (*world).pay, "earlier c", []string{"25 twice"}},
 	{"request", 3, (*world).call, "next r", []string{"20 flaky", refusals}},
-	{"buy", 3, (*world).buy, "next b", []string{"30 split", "20 eager"}},
+	{"buy", 3, (*world).buy, "next b", []string{"30 split", "20 eager", "40 neighbour"}},
 	{"hook", 2, (*world).call, "next h", []string{refusals}},
 	{"retry", 3, (*world).retry, "earlier r b h", nil},
 	// deploy.go
@@ -89,6 +89,7 @@ var verbs = []verb{
 	{"replace", 2, (*world).replace, "billing", nil},
 	{"retire", 2, (*world).retire, "billing", nil},
 	{"rekey", 2, (*world).rekey, "billing", []string{"40 careless"}},
+	{"rename", 4, (*world).rename, "charging cashing cashing asking hearing", nil},
 	{"fix", 4, (*world).fix, "all", nil},
 	// process.go, world.go and refusals.go
 	{"fill", 2, (*world).fill, "invoices invoices reminders notes", nil},

@@ -33,6 +33,9 @@ var guards = []guard{
 	{"contract", "a change of keys is not refused", []cut{
 		{"internal/contract/compare.go", "known := c.Find(now.Terms) >= 0", "return v"},
 	}},
+	{"part-name", "an endpoint or a performer is renamed, and forgets its keys", []cut{
+		{"names.go", "if len(r.others) == 0 && len(r.performers()) == 0", "return nil"},
+	}},
 	{"swept-claim", "a message runs although its claim may have been swept", []cut{
 		{engine + "expiry.go", "d.verdict = dedup.Expired", "continue"},
 	}},

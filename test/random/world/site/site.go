@@ -10,7 +10,13 @@ import (
 	"github.com/oncebox/oncebox/internal/roles"
 )
 
-// Site is the servers of one history. It is opened, used and closed within one bubble. Databases are numbered from 0 to 2, and
+// Databases is how many a site has. The last is that of a Neighbour.
+const Databases = 4
+
+// Neighbour is the number of another shop's database.
+const Neighbour = Databases - 1
+
+// Site is the servers of one history. It is opened, used and closed within one bubble. Databases are numbered from 0, and
 // are made at their first use. A method panics if the site itself fails, since that says nothing about oncebox.
 //
 // Only links meet faults. All other methods work during an outage too.

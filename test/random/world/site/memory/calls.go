@@ -432,7 +432,9 @@ func (c *client) Sweep(ctx context.Context, order store.SweepOrder) (store.Swept
 }
 
 func (c *client) Take(ctx context.Context, claim store.RecordClaim) (lease store.RecordLease, held *store.HeldRecord, err error) {
-	return askTwo(ctx, c.call, func() (store.RecordLease, *store.HeldRecord, error) { return c.store.Take(ctx, claim) })
+	lease, held, err = askTwo(ctx, c.call, func() (store.RecordLease, *store.HeldRecord, error) { return c.store.Take(ctx, claim) })
+	lease.Namespace = c.namespace
+	return lease, held, err
 }
 
 func (c *client) TakeDeferred(ctx context.Context, of store.Retrier, limit int, lease time.Duration) (taken []store.Due, next time.Duration, err error) {

@@ -23,11 +23,12 @@ var (
 // client is a store as one process sees it. Each method that would need a server goes through send. Watches don't, so an outage
 // shows only at the next call.
 type client struct {
-	store    *memory.Store // not embedded, so that no method can bypass the client
-	log      *memlog.Client
-	timeline *atomic.Int32
-	killed   chan struct{}
-	lost     atomic.Int64 // answers
+	namespace string        // of the records that it takes
+	store     *memory.Store // not embedded, so that no method can bypass the client
+	log       *memlog.Client
+	timeline  *atomic.Int32
+	killed    chan struct{}
+	lost      atomic.Int64 // answers
 
 	mu             sync.Mutex // never held during a call
 	away           bool

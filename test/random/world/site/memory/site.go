@@ -28,7 +28,7 @@ type simulation struct {
 	log *memlog.Log
 
 	mu        sync.Mutex
-	databases [3]database
+	databases [site.Databases]database
 }
 
 type database struct {
@@ -53,6 +53,9 @@ func (s *simulation) Link(database int) site.Link {
 	defer s.mu.Unlock()
 	log := s.log.Client()
 	c := &client{store: db.store, log: log, timeline: &db.timeline, away: db.away, killed: make(chan struct{}), open: make(map[*transaction]bool)}
+	if database == site.Neighbour { // the memory store has none, so only real servers show that a database gets one
+		c.namespace = "neighbour"
+	}
 	db.clients = append(db.clients, c)
 	return &link{site: s, database: database, client: c, broker: memlog.Bind(new(consumertest.Broker), log)}
 }

@@ -54,12 +54,12 @@ func Start(ctx context.Context) (open site.Open, stop func(), err error) {
 type servers struct {
 	*streams
 	cluster      *pgxpool.Config
-	databaseAway [3]atomic.Bool
+	databaseAway [site.Databases]atomic.Bool
 	brokerAway   atomic.Bool
 
 	mu        sync.Mutex // guards the rest
-	databases [3]*database
-	backups   [3]string
+	databases [site.Databases]*database
+	backups   [site.Databases]string
 	links     []*link
 }
 
