@@ -8,17 +8,6 @@ import (
 
 const serverSettings = `SELECT name, setting FROM pg_settings WHERE name = ANY ($1)`
 
-// roleSettings omits roles that cannot write to the store.
-const roleSettings = `
-SELECT role.rolname, split_part(one, '=', 1), substr(one, strpos(one, '=') + 1)
-FROM pg_db_role_setting AS kept
-JOIN pg_roles AS role ON role.oid = kept.setrole
-CROSS JOIN unnest(kept.setconfig) AS one
-WHERE kept.setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
-  AND split_part(one, '=', 1) = ANY ($1)
-  AND has_table_privilege(role.oid, to_regclass($2), 'INSERT')
-ORDER BY role.rolname, one`
-
 // openTransactions truncates application_name, which clients can set to anything.
 const openTransactions = `
 SELECT pid, left(application_name, 32), xact_start, state LIKE 'idle in transaction%', state_change
@@ -90,10 +79,8 @@ HAVING current_setting('synchronous_standby_names') = '' OR current_setting('syn
 // examine collects the facts about the server of the store in schema.
 func examine(ctx context.Context, conn *pgx.Conn, schema string) (serverFacts, error) {
 	q := &questions{conn: conn}
-	inbox := pgx.Identifier{schema, "inbox"}.Sanitize()
 	server := serverFacts{
 		Settings:     make(map[string]string),
-		Roles:        ask(ctx, q, pgx.RowToStructByPos[roleSetting], roleSettings, settings, inbox),
 		Transactions: ask(ctx, q, pgx.RowToStructByPos[openTransaction], openTransactions),
 		Prepared:     ask(ctx, q, pgx.RowToStructByPos[preparedTransaction], preparedTransactions),
 		Slots:        ask(ctx, q, pgx.RowToStructByPos[replicationSlot], unreadSlots),

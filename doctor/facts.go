@@ -62,8 +62,6 @@ type serverFacts struct {
 	// Settings holds the checked settings by name, in the server's units, as a new session of the doctor's role sees
 	// them.
 	Settings map[string]string
-	// Roles lists overrides of those settings for roles that can write to the store.
-	Roles []roleSetting
 	// Transactions are the oldest open transactions in this database.
 	Transactions []openTransaction
 	// Prepared are the oldest two-phase transactions that await a commit or rollback.
@@ -87,9 +85,6 @@ type serverFacts struct {
 	// asynchronous counts the physical replicas, if no COMMIT waits for any.
 	asynchronous int64
 }
-
-// roleSetting is a setting that a role has in this database.
-type roleSetting struct{ Role, Name, Value string }
 
 // openTransaction is an open transaction. Its query is omitted, because queries may contain payloads.
 type openTransaction struct {

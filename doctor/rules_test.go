@@ -54,7 +54,7 @@ func TestDiagnose_JudgesAtTheLimits(t *testing.T) {
 		"prepared just now":         {server(serverFacts{Prepared: []preparedTransaction{{"7", now.Add(-time.Minute)}}}), nil},
 		"prepared and forgotten":    {server(serverFacts{Prepared: []preparedTransaction{{"7", now.Add(-2 * time.Hour)}}}), []string{"prepared-transaction"}},
 		"autovacuum of the server":  {server(serverFacts{Settings: map[string]string{"autovacuum": "off"}}), []string{"autovacuum-off"}},
-		"a role that differs":       {server(serverFacts{Roles: []roleSetting{{"app", "synchronous_commit", "off"}}}), []string{"not-durable"}},
+		"pages may be torn":         {server(serverFacts{Settings: map[string]string{"full_page_writes": "off"}}), []string{"not-durable"}},
 		"a heartbeat":               {leased(10*time.Second, 20*time.Second, false), nil},
 		"no heartbeat, long enough": {leased(31*time.Second, 20*time.Second, true), nil},
 		"no heartbeat, too short":   {leased(20*time.Second, 20*time.Second, true), []string{"lease-below-run"}},

@@ -1,14 +1,13 @@
 package doctor
 
 import (
-	"slices"
 	"strings"
 )
 
 // settings are the server settings that the checks read.
 var settings = []string{
 	"autovacuum", "checkpoint_timeout", "fsync", "full_page_writes",
-	"idle_in_transaction_session_timeout", "synchronous_commit", "track_counts",
+	"idle_in_transaction_session_timeout", "track_counts",
 }
 
 // wornOut is half of the available transaction IDs. Autovacuum starts freezing at a tenth.
@@ -20,14 +19,12 @@ func serverChecks() []check {
 			Rule: "not-durable", Severity: Wrong,
 			Means:  "The server confirms a COMMIT before it is on disk",
 			Hurts:  "A crash can lose the claims and effects of acked messages, which are never redelivered",
-			Remedy: "Set fsync, full_page_writes and synchronous_commit to on, at least for the role of the services",
+			Remedy: "Set fsync and full_page_writes to on",
 		}, func(f Facts, find finder) {
-			for _, name := range []string{"fsync", "full_page_writes", "synchronous_commit"} {
-				f.server.settings(name, func(subject, value string) {
-					if value == "off" {
-						find(strings.TrimPrefix(subject+" "+name, " "), "off")
-					}
-				})
+			for _, name := range []string{"fsync", "full_page_writes"} {
+				if f.server.Settings[name] == "off" {
+					find(name, "off")
+				}
 			}
 		}},
 		{Finding{
@@ -111,17 +108,5 @@ func serverChecks() []check {
 				find(one.rule, "the store lacks %s", one.lacks)
 			}
 		}},
-	}
-}
-
-// settings calls see with the value that a new session has, and with those of roles that differ.
-func (s serverFacts) settings(name string, see func(subject, value string)) {
-	if value, known := s.Settings[name]; known {
-		see("", value)
-	}
-	for _, one := range s.Roles {
-		if one.Name == name && !slices.Contains([]string{"", s.Settings[name]}, one.Value) {
-			see("role "+one.Role, one.Value)
-		}
 	}
 }

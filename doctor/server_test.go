@@ -68,7 +68,7 @@ func TestDoctor_FindsWhatIsNotDurable(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.exec(`ALTER DATABASE ` + b.database() + ` SET synchronous_commit = off`)
-	expected := []string{"synchronous_commit"}
+	var expected []string                                        // the store overrides that setting
 	for _, name := range []string{"fsync", "full_page_writes"} { // the server of the tests may have them off
 		var value string
 		require.NoError(t, b.db.Pool.QueryRow(t.Context(), `SELECT current_setting($1)`, name).Scan(&value))
@@ -186,24 +186,9 @@ func TestDoctor_RolesThatLackRightsAreNamedWithWhatGrantsThem(t *testing.T) {
 	require.Empty(t, b.ownFindings())
 }
 
-func TestDoctor_SettingsOfRolesCountThatWriteToTheStore(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	b.exec(`ALTER DATABASE ` + b.database() + ` SET synchronous_commit = on`)
-	b.db.Pool.Reset()
-	for _, privilege := range []string{"INSERT", "SELECT"} {
-		role, drop := b.role(privilege)
-		defer drop()
-		b.exec(`ALTER ROLE ` + role + ` SET synchronous_commit = off`)
-	}
-	found := subjects(b.examine(), "not-durable")
-	require.Contains(t, found, "role "+b.db.Schema+"_insert synchronous_commit")
-	require.NotContains(t, found, "role "+b.db.Schema+"_select synchronous_commit")
-}
-
 func TestDoctor_FindsReplicasForWhichNoCommitWaits(t *testing.T) {
 	t.Parallel()
-	primary, err := embedpg.Start(t.Context(), embedpg.Config{Own: true})
+	primary, err := embedpg.Start(t.Context(), embedpg.Config{Own: true, Settings: map[string]string{"synchronous_commit": "on"}})
 	require.NoError(t, err)
 	defer primary.Stop()
 	pool, err := pgxpool.New(t.Context(), primary.DSN)

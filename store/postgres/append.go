@@ -29,7 +29,7 @@ INSERT INTO oncebox.outbox (xid, id, slot, bucket, message_id, topic, ordering_k
 SELECT drawn.xid, drawn.id, (drawn.id >> 20) & 63, $1, $2, $3, $4, $5, $6
 FROM (
   SELECT own.xid, nextval('oncebox.outbox_id') AS id
-  FROM (SELECT pg_current_xact_id() AS xid OFFSET 0) AS own
+  FROM (SELECT pg_current_xact_id() AS xid WHERE ` + db.Durable + ` OFFSET 0) AS own
   OFFSET 0
 ) AS drawn`
 
@@ -40,7 +40,7 @@ INSERT INTO oncebox.outbox (xid, id, slot, bucket, message_id, topic, ordering_k
 SELECT drawn.xid, drawn.id, (drawn.id >> 20) & 63, drawn.bucket, drawn.message_id, drawn.topic, nullif(drawn.ordering_key, ''), drawn.headers::jsonb, drawn.payload
 FROM (
   SELECT own.xid, nextval('oncebox.outbox_id') AS id, sent.*
-  FROM (SELECT pg_current_xact_id() AS xid OFFSET 0) AS own
+  FROM (SELECT pg_current_xact_id() AS xid WHERE ` + db.Durable + ` OFFSET 0) AS own
   CROSS JOIN unnest($1::smallint[], $2::text[], $3::text[], $4::text[], $5::text[], $6::bytea[])
     AS sent (bucket, message_id, topic, ordering_key, headers, payload)
   OFFSET 0
@@ -56,7 +56,7 @@ const (
 const appendDelayed = `
 INSERT INTO oncebox.outbox_delayed (bucket, message_id, topic, ordering_key, headers, payload, due_at)
 SELECT $1, $2, $3, $4, $5, $6, oncebox.clock() + make_interval(secs => delay.seconds)
-FROM (SELECT set_config('oncebox_outbox.delay', $7::float8::text, true)::float8 AS seconds OFFSET 0) AS delay`
+FROM (SELECT set_config('oncebox_outbox.delay', $7::float8::text, true)::float8 AS seconds WHERE ` + db.Durable + ` OFFSET 0) AS delay`
 
 // appendStaged stores a message that the trigger of migration 14 moves into the outbox at COMMIT. Its place is then after those of all
 // transactions that this one has waited for.

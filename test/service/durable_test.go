@@ -15,6 +15,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/webhook"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
@@ -40,7 +41,7 @@ func TestService_WaitsForTheDiskWhereSynchronousCommitIsOff(t *testing.T) {
 	hook := s.Webhook(webhook.Config{Name: "gitlab", Topic: "hooks", Sender: webhook.GitLab("a-token-for-the-test")})
 	s.start()
 	b.exec(noteCommits)
-	written := []string{"dead_letter", "idempotency_store", "inbox", "saga"}
+	written := []string{"dead_letter", "idempotency_store", "inbox", "outbox_delayed", "saga"}
 	for _, table := range written {
 		b.exec(`CREATE CONSTRAINT TRIGGER noted AFTER INSERT OR UPDATE ON ` + pgx.Identifier{b.db.Schema, table}.Sanitize() +
 			` DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION public.note_commit()`)
@@ -48,6 +49,9 @@ func TestService_WaitsForTheDiskWhereSynchronousCommitIsOff(t *testing.T) {
 	endpoint.ServeHTTP(httptest.NewRecorder(), ordering("o1")())
 	hook.ServeHTTP(httptest.NewRecorder(), gitLabPush("1"))
 	require.NoError(t, startSaga(t, s, dedup.Key{Scope: dedup.Global, ID: "o1"}, dedup.Schema{}, OrderPlaced{"o1", 700}))
+	require.NoError(t, pgx.BeginFunc(t.Context(), pool, func(tx pgx.Tx) error {
+		return s.PublishTx(t.Context(), tx, "reminders", OrderPlaced{"o1", 700}, func(m *outbox.Message) { m.Delay = time.Hour })
+	}))
 	s.insert(`{}`, sale)
 	for _, outcome := range []string{"billing claimed", "refusing dead", "paying claimed", "counting claimed"} {
 		s.await(outcome, 1)
