@@ -133,7 +133,7 @@ func (c *Core) reused(d *delivery) error {
 	switch {
 	case d.kind.clash:
 		return errOtherType
-	case (d.kind.name != "" || !d.isCall() && d.message.AroundProcessor) && d.kind.hook == NoHook && !c.config.Selects:
+	case (d.kind.name != "" || d.hidesType()) && d.kind.hook == NoHook && !c.config.Selects:
 		return errMaybeIgnored
 	}
 	return ErrKeyReused
@@ -151,7 +151,7 @@ func (c *Core) decide(ctx context.Context, d *delivery, held dedup.Record, now t
 		if verdict == dedup.KeyReused && hadFingerprint(ctx, d, held.Fingerprint) {
 			verdict = dedup.Decide(held, dedup.Fingerprint{}, now)
 		}
-		if verdict == dedup.Replay && !d.isCall() && d.message.AroundProcessor { // without a name, it may be of another type than the first
+		if verdict == dedup.Replay && d.hidesType() {
 			return dedup.KeyReused
 		}
 		return verdict
@@ -183,6 +183,8 @@ func (c *Core) decide(ctx context.Context, d *delivery, held dedup.Record, now t
 	verdict := dedup.Decide(held, dedup.Fingerprint{}, now)
 	switch {
 	case verdict != dedup.Replay:
+	case d.hidesType():
+		return dedup.KeyReused
 	case otherHandler && (k.hook != NoHook || c.recordsHandler(d)):
 		c.LogFault(ctx, slog.LevelWarn, "message is acked as a duplicate of one that another handler has handled", "claim", d.claim.ID.String(),
 			"next", renameAdvice)
@@ -191,6 +193,11 @@ func (c *Core) decide(ctx context.Context, d *delivery, held dedup.Record, now t
 			"next", "such claims are from an earlier release or from Forestall; if several types share a key, check that this message was handled")
 	}
 	return verdict
+}
+
+// hidesType reports whether a processor may tell the message from another with its key and content, although its metadata has no name.
+func (d *delivery) hidesType() bool {
+	return d.kind.name == "" && !d.isCall() && d.message.AroundProcessor
 }
 
 // isSameType reports whether a claim was made for the type of a delivery, under another of its names.
