@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -80,12 +81,12 @@ func TestShow_MasksAnErrorUnlessItsFlagAsksForIt(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, letters, 2)
 	for _, letter := range letters {
-		for _, command := range [][]string{{"show", letter.ID.String()}, {"show", letter.ID.String(), "--json"}, {"list", "--reasons"}} {
+		for _, command := range [][]string{{"show", dedup.ClaimID(letter.ID).String()}, {"show", dedup.ClaimID(letter.ID).String(), "--json"}, {"list", "--reasons"}} {
 			out, _ := b.do(0, append([]string{"dead"}, command...)...)
 			require.Contains(t, out, "no account for #")
 			require.NotContains(t, out, address)
 		}
-		out, _ := b.do(0, "dead", "show", letter.ID.String(), "--payload")
+		out, _ := b.do(0, "dead", "show", dedup.ClaimID(letter.ID).String(), "--payload")
 		require.Regexp(t, "reason +no account for "+address, out)
 	}
 }

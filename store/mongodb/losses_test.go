@@ -14,7 +14,6 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/store/mongodb"
 )
 
 func TestHandler_ThatLosesItsConnectionInEveryRunIsCountedFromTheFourth(t *testing.T) {

@@ -14,7 +14,6 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/store/mongodb"
 )
 
 // cutter cuts the connection of the first command with the word "fragile", before or after it arrives.
