@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 )
 
@@ -53,4 +54,25 @@ func TestLeased_CallsForOneEntityTakeTurns(t *testing.T) {
 			require.Equal(t, c.pushed, pushed, name)
 		})
 	}
+}
+
+func TestLeased_MakesNoCallWhileTheCallerOfItsEntityIsUnknown(t *testing.T) {
+	t.Parallel()
+	st := &faultyRecords{Store: memory.New()}
+	var seen []consumer.EventKind
+	process, err := consumer.NewLeased(st, consumer.LeasedConfig{Recovery: consumer.Manual(), Config: consumer.Config{
+		Name: "pushing", Key: consumer.MessageUUID(), StoreRetries: -1, NackDelay: -1,
+		Version: func(*message.Message) (string, int64, error) { return "a", 1, nil },
+		OnEvent: func(_ context.Context, event consumer.Event) { seen = append(seen, event.Kind) },
+	}})
+	require.NoError(t, err)
+	calls := 0
+	push := process.Middleware(func(*message.Message) ([]*message.Message, error) { calls++; return nil, nil })
+	st.fail("SwapCaller", store.ErrUnavailable)
+	_, err = push(message.NewMessage("a1", nil))
+	require.ErrorIs(t, err, store.ErrUnavailable)
+	require.Zero(t, calls)
+	_, err = push(message.NewMessage("a1", nil))
+	require.NoError(t, err)
+	require.Equal(t, []consumer.EventKind{consumer.EventUnavailable, consumer.EventClaimed}, seen)
 }

@@ -24,11 +24,15 @@ type faultyRecords struct {
 	overlaps bool
 }
 
-func (f *faultyRecords) SwapCaller(ctx context.Context, claim store.Claim, former, next string) (string, store.Turn, error) {
+func (f *faultyRecords) SwapCaller(ctx context.Context, claim store.Claim, former, next string) (caller string, turn store.Turn, err error) {
 	if f.overlaps {
 		return next, store.Turn{}, nil
 	}
-	return f.Store.SwapCaller(ctx, claim, former, next)
+	err = f.do(ctx, "SwapCaller", func() (err error) {
+		caller, turn, err = f.Store.SwapCaller(ctx, claim, former, next)
+		return err
+	})
+	return caller, turn, err
 }
 
 // errHangs is the fault of a store that does not answer.
