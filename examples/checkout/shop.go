@@ -27,6 +27,8 @@ func addShop(s *oncebox.Service[pgx.Tx], at place) *saga.Saga[Order] {
 	oncebox.Describe(s, oncebox.Type[Paid]{Name: "charge.succeeded"})
 	return oncebox.AddSaga(s, saga.Definition[Order]{
 		Name: "checkout",
+		// A repeated order has another ClosedUntil.
+		Fingerprint: dedup.Schema{Fields: []dedup.Field{{Name: "Item"}, {Name: "City"}, {Name: "Pieces"}, {Name: "Cents"}}},
 		Steps: []saga.Step[Order]{{
 			Name: "reserve", Timeout: simulation.AnswerWithin,
 			Do:         oncebox.Send(s, at.Name("depot"), func(o *Order) Reserve { return Reserve{o.ID, o.Item, o.Pieces, o.ClosedUntil} }),
