@@ -62,6 +62,9 @@ func (s *Service[Tx]) Webhook(config webhook.Config) http.Handler {
 		ingest, err := webhook.New(st, config)
 		if err == nil {
 			endpoint = ingest
+			if s.monitor.webhook != nil { // OnAnswer wraps the hook of the metrics, which New then does not greet
+				s.monitor.webhook(context.Background(), webhook.Answered{Webhook: config.Name, Sender: config.Sender.Name})
+			}
 		}
 		return mistake.Within(fmt.Sprintf("webhook %q", config.Name), reasons(err))
 	})

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"context"
+	"net/http"
 	"strconv"
 
 	"github.com/oncebox/oncebox/consumer/httpguard"
@@ -11,7 +12,14 @@ import (
 
 // Webhook counts the responses to webhook senders. Use it as OnAnswer in [webhook.Config].
 func (m *Metrics) Webhook(_ context.Context, answered webhook.Answered) {
-	m.webhooks.WithLabelValues(m.senders.of(answered.Sender), strconv.Itoa(answered.Status)).Inc()
+	sender := m.senders.of(answered.Sender)
+	if answered.Status != 0 {
+		m.webhooks.WithLabelValues(sender, strconv.Itoa(answered.Status)).Inc()
+		return
+	}
+	for _, refusal := range []int{http.StatusUnauthorized, http.StatusRequestEntityTooLarge} { // the endpoint was made; an alert watches these
+		m.webhooks.WithLabelValues(sender, strconv.Itoa(refusal))
+	}
 }
 
 // Request counts the responses to requests with an Idempotency-Key. Use it as OnAnswer in [httpguard.Config]. In

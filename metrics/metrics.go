@@ -62,6 +62,7 @@ func New(config Config) (*Metrics, error) {
 		return nil, fmt.Errorf("new metrics: %w", err)
 	}
 	greeting.Accept(m.Consumer)
+	greeting.Accept(m.Webhook)
 	return m, nil
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/greeting"
 	"github.com/oncebox/oncebox/internal/logs"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
@@ -104,6 +105,9 @@ func New(st Store, config Config) (*Ingest, error) {
 	})
 	if err != nil {
 		return nil, fmt.Errorf("new webhook: %w", err)
+	}
+	if greeting.Accepts(config.OnAnswer) {
+		config.OnAnswer(context.Background(), Answered{Webhook: config.Name, Sender: config.Sender.Name})
 	}
 	return &Ingest{store: st, roles: roles.Of(st), config: config, claims: claims, outage: newOutage(st)}, nil
 }

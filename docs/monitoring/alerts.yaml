@@ -476,5 +476,5 @@ groups:
         labels: {severity: warn}
         annotations:
           summary: 'Webhooks of {{ $labels.sender }} are refused with status {{ $labels.status }}'
-          description: 'Their events are lost when the sender gives up. For 401, check the secret and the clock. For 413, raise MaxBodyBytes.'
+          description: 'Their events are lost when the sender gives up. For 401, check the secret and the clock. For 413, raise MaxBodyBytes. `oncebox story` shows whether an event has arrived since.'
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#refused-webhooks

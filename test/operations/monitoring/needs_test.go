@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/webhook"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
@@ -110,6 +111,8 @@ func TestAlerts_TheirCountersExistAtZeroFromTheStart(t *testing.T) {
 	})
 	require.NoError(t, err)
 	m.Expect("mails")
+	_, err = webhook.New(memory.New(), webhook.Config{Name: "pushes", Topic: "hooks", Sender: webhook.GitLab("a-token-for-the-test"), OnAnswer: m.Webhook})
+	require.NoError(t, err)
 
 	series := counters(t, registry)
 	watched := regexp.MustCompile(`(?:rate|increase)\((\w+_total)(?:\{(\w+)=~"([^"]*)"\})?`).FindAllStringSubmatch(readPage(t, "docs/monitoring/alerts.yaml"), -1)
@@ -120,9 +123,11 @@ func TestAlerts_TheirCountersExistAtZeroFromTheStart(t *testing.T) {
 			require.Contains(t, series, name)
 			continue
 		}
-		for _, of := range []string{"billing", "nightly", "mails"} {
-			require.Contains(t, series[name], "consumer="+of, name)
+		owners := []string{"consumer=billing", "consumer=nightly", "consumer=mails"}
+		if strings.HasPrefix(name, "oncebox_webhook_") {
+			owners = []string{"sender=gitlab"}
 		}
+		require.Subset(t, series[name], owners, name)
 		for _, value := range values {
 			if label != "" && label != "consumer" {
 				require.Contains(t, series[name], label+"="+value, name)
