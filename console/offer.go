@@ -7,7 +7,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/oncebox/oncebox/internal/stored/errortext"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -73,7 +73,7 @@ func (v *visit) hide(ctx context.Context, page, id, command string, what store.R
 		return nil, err
 	}
 	for i := range texts {
-		texts[i].Text = legible(errortext.Opened(v.roles.Bounds().Encryption, texts[i].Text))
+		texts[i].Text = legible(parked.Opened(v.roles.Bounds().Encryption, texts[i].Text))
 	}
 	return &hidden{Texts: texts}, nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/internal/rounds"
-	"github.com/oncebox/oncebox/internal/stored/errortext"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -247,7 +247,7 @@ func (s *session) note(ctx context.Context, bucket int, probe bool, batch sorted
 
 // storedText returns the text of a sink's error, which may quote the message.
 func (w *worker) storedText(err error) string {
-	return errortext.Sealed(w.session.roles.Bounds().Encryption, err.Error(), false)
+	return parked.Sealed(w.session.roles.Bounds().Encryption, err.Error(), false)
 }
 
 // park converts a failure to a parked message, and blocks its key.

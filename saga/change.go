@@ -8,7 +8,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/stored/errortext"
+	reasons "github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -51,7 +51,7 @@ func (d *definition) changeBy(out outcome, current store.Saga, keys store.AEAD) 
 		change.Data = out.data
 	}
 	if change.Reason = out.note; out.err != nil {
-		change.Reason = errortext.Sealed(keys, out.err.Error(), false)
+		change.Reason = reasons.Sealed(keys, out.err.Error(), false)
 	} else if out.what == overdue && next.Status.Parked() {
 		change.Reason = unanswered
 	}

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/stored/roundtrip"
+	"github.com/oncebox/oncebox/internal/text/jsontree"
 )
 
 // errData says that data can't be read or written. No retry can help, but another version of the
@@ -51,7 +51,7 @@ func encode[T any](typed T, maxBytes int) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %T can't be encoded: %T", errData, typed, err)
 	}
-	if err := roundtrip.Check(typed, data); err != nil {
+	if err := jsontree.CheckRoundTrip(typed, data); err != nil {
 		return nil, fmt.Errorf("%w: %w", errData, err)
 	}
 	return fit(data, maxBytes)

@@ -13,8 +13,8 @@ import (
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/stored/errortext"
-	"github.com/oncebox/oncebox/internal/stored/roundtrip"
+	reasons "github.com/oncebox/oncebox/internal/stored/parked"
+	"github.com/oncebox/oncebox/internal/text/jsontree"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -40,7 +40,7 @@ func New[T any](st Store, d Definition[T]) (*Saga[T], error) {
 		return nil, errors.New("new saga: store: missing")
 	}
 	d = d.withDefaults()
-	if err := errors.Join(d.validate(), d.keeps(st), roundtrip.CheckType(reflect.TypeFor[T]())); err != nil {
+	if err := errors.Join(d.validate(), d.keeps(st), jsontree.CheckRoundTripOfType(reflect.TypeFor[T]())); err != nil {
 		return nil, fmt.Errorf("new saga: %w", err)
 	}
 	return &Saga[T]{definition: d.untyped(), store: st, fingerprint: d.Fingerprint, keys: roles.Of(st).Bounds().Encryption}, nil
@@ -134,7 +134,7 @@ func (d *definition) identify(key dedup.Key) (dedup.ClaimID, dedup.Key, error) {
 }
 
 func (s *Saga[T]) typed(found store.Saga) (Instance[T], error) {
-	instance := Instance[T]{ID: found.ID, Status: found.Status, Step: found.Step, Reason: errortext.Opened(s.keys, found.Reason)}
+	instance := Instance[T]{ID: found.ID, Status: found.Status, Step: found.Step, Reason: reasons.Opened(s.keys, found.Reason)}
 	if found.Unreadable != nil {
 		return instance, dedup.NotNow(found.Unreadable)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 )
 
 // Sagas is the role of a store that keeps saga instances. All methods are safe for concurrent use. Each writes in its
@@ -70,7 +71,7 @@ var ErrSagaMoved = errors.New("instance of a saga was changed by another")
 var ErrSagaChangedInside = errors.New("instance of a saga was changed inside its own change: return one change for both")
 
 // ErrNoSaga means that there is no instance under an id: it never began, or its retention is over.
-var ErrNoSaga = errors.New("no such instance of a saga")
+var ErrNoSaga = errors.New(parked.NoSaga)
 
 // ErrNoSagaRules means that the rules of a definition were never stored.
 var ErrNoSagaRules = errors.New("rules of this version of the saga are not stored: start a runner of that version")

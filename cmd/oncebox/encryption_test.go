@@ -10,7 +10,7 @@ import (
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/consumer/sealed"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/stored/errortext"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 )
@@ -74,7 +74,7 @@ func TestShow_MasksAnErrorUnlessItsFlagAsksForIt(t *testing.T) {
 	require.NoError(t, err)
 	const address = "ann@example.com"
 	for _, keys := range []store.AEAD{nil, keys} {
-		reason := errortext.Sealed(keys, "no account for "+address, false)
+		reason := parked.Sealed(keys, "no account for "+address, false)
 		require.NoError(t, b.Quarantine(t.Context(), store.DeadLetter{Consumer: billing, Class: dedup.ClassPermanent, Reason: reason, Payload: []byte(reason)}))
 	}
 	letters, err := b.Letters(t.Context(), billing.Name, 10)

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/stored/errortext"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -21,7 +21,7 @@ func (i *Ingest) keep(ctx context.Context, message store.Message, why error) err
 	return i.outage.bridge(ctx, func() error {
 		return i.store.Quarantine(ctx, store.DeadLetter{
 			Consumer: store.Consumer{Name: i.config.Name, Retention: i.config.Retention}, Class: dedup.ClassInvalidKey,
-			Reason: errortext.Sealed(i.roles.Bounds().Encryption, reason, true), Metadata: message.Headers, Payload: message.Payload,
+			Reason: parked.Sealed(i.roles.Bounds().Encryption, reason, true), Metadata: message.Headers, Payload: message.Payload,
 		})
 	})
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/oncebox/oncebox/internal/money/partly"
 	"github.com/oncebox/oncebox/internal/restore/age"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
-	"github.com/oncebox/oncebox/internal/stored/errortext"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -87,12 +87,12 @@ func (c *Core) reason(d *delivery, err error) string {
 	if stray, is := errors.AsType[strayError](err); is && d.isOlderThan(stray.retention) {
 		err = fmt.Errorf("%w\n%w", err, letter.ErrOldEvent)
 	}
-	return letter.Reason(errortext.Sealed(c.roles.Bounds().Encryption, err.Error(), d.claim.ID.IsZero()), d.message.Metadata, c.service.Receiver)
+	return letter.Reason(parked.Sealed(c.roles.Bounds().Encryption, err.Error(), d.claim.ID.IsZero()), d.message.Metadata, c.service.Receiver)
 }
 
 // storedText returns the text of a failure for a record.
 func (c *Core) storedText(text string) string {
-	return errortext.Sealed(c.roles.Bounds().Encryption, text, false)
+	return parked.Sealed(c.roles.Bounds().Encryption, text, false)
 }
 
 // Waits returns the error of a handler that has done nothing, and whose message must come again after a pause. Nothing has

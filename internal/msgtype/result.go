@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/oncebox/oncebox/internal/stored/roundtrip"
+	"github.com/oncebox/oncebox/internal/text/jsontree"
 	"github.com/oncebox/oncebox/internal/text/mistake"
 )
 
@@ -42,13 +42,13 @@ func (all *Registry) CheckResultType(t reflect.Type) error {
 	if !all.Of(t).isPlainJSON() {
 		return nil
 	}
-	return roundtrip.CheckType(t)
+	return jsontree.CheckRoundTripOfType(t)
 }
 
 // CheckResult refuses a result that its saga and its compensation would not get as it is.
 func CheckResult[R any](all *Registry, result R, encoded []byte) error {
 	if all.Of(reflect.TypeFor[R]()).isPlainJSON() {
-		return mistake.Within("result", roundtrip.Check(result, encoded))
+		return mistake.Within("result", jsontree.CheckRoundTrip(result, encoded))
 	}
 	_, err := DecodeResult[R](all, encoded)
 	return err

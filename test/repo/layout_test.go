@@ -61,7 +61,7 @@ var importers = map[string][]string{
 	// Data flows from the consumer to the outbox; a saga knows its consumer by an interface.
 	module + "/consumer": {".", "broker", "consumer", "jobs", "console", "metrics", "cmd", "internal/msgtype/.", "internal/rehearsal", "internal/repair", "internal/testing"},
 	// The engine has one door, and these are its entrances.
-	module + "/internal/engine/.": {".", "consumer/.", "consumer/httpguard", "consumer/internal/flow", "jobs", "internal/msgtype", "internal/sagas/receiver"},
+	module + "/internal/engine/.": {".", "consumer/.", "consumer/httpguard", "consumer/webhook", "consumer/internal/flow", "jobs", "internal/msgtype", "internal/sagas/receiver"},
 
 	"github.com/ThreeDotsLabs/watermill": {".", "broker", "consumer", "outbox", "saga", "shards", "console", "internal/msgtype", "internal/rehearsal", "internal/sagas/ending", "internal/sagas/receiver", "internal/testing"},
 	"github.com/jackc/pgx/v5": {

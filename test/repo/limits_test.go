@@ -31,7 +31,7 @@ var limits = map[string]string{
 	"topic":                           "store.MaxMessageTextBytes",
 	"inherited trace context":         "internal/headers/carry.longest",
 	"redriven letter":                 "store.DefaultMaxMessageBytes",
-	"error text of a letter or saga":  "store.MaxReasonBytes",
+	"error text of a letter or saga":  "store.MaxReasonBytes internal/stored/parked.mostSealed",
 	"deferred messages of a consumer": "consumer.defaultDeferLimit",
 	"contract of a consumer":          "store.MaxContractBytes",
 	"stored answer":                   "consumer.defaultAnswerBytes",

@@ -13,7 +13,7 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/stored/errortext"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/saga"
 	"github.com/oncebox/oncebox/store"
@@ -110,7 +110,7 @@ func TestEncryption_SealsErrorsThatQuoteAMessage(t *testing.T) {
 	require.Equal(t, store.SagaRolledBack, instance.Status)
 	for _, stored := range []string{s.reasons("welcoming"), s.reasons("mailing"), b.column(`SELECT reason FROM ` + b.db.Schema + `.saga_log WHERE reason <> ''`)[0]} {
 		require.Contains(t, stored, "no account for #")
-		require.Contains(t, errortext.Opened(keys, stored), marker)
+		require.Contains(t, parked.Opened(keys, stored), marker)
 	}
 }
 

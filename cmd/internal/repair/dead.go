@@ -16,7 +16,6 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
 	sagaletter "github.com/oncebox/oncebox/internal/sagas/letter"
-	"github.com/oncebox/oncebox/internal/stored/errortext"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
@@ -177,15 +176,15 @@ func listLettersCommand() *cobra.Command {
 }
 
 func maskedReason(letter store.StoredLetter) string {
-	return errortext.Masked(letter.Reason, letter.Class == dedup.ClassInvalidKey)
+	return parked.Masked(letter.Reason, letter.Class == dedup.ClassInvalidKey)
 }
 
 // shownReason returns the text of an error: masked, unless the operator has asked for it by a flag that is audited.
 func shownReason(s *cli.Session, stored string, revealed bool) string {
 	if revealed {
-		return errortext.Opened(s.Roles().Bounds().Encryption, stored)
+		return parked.Opened(s.Roles().Bounds().Encryption, stored)
 	}
-	return errortext.Masked(stored, false)
+	return parked.Masked(stored, false)
 }
 
 // messageView is what a letter holds of its message.

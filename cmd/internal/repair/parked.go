@@ -14,7 +14,7 @@ import (
 
 	"github.com/oncebox/oncebox/cmd/internal/cli"
 	"github.com/oncebox/oncebox/internal/repair"
-	"github.com/oncebox/oncebox/internal/stored/errortext"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -37,7 +37,7 @@ type ParkedView struct {
 func viewOfParked(one store.ParkedMessage) ParkedView {
 	view := ParkedView{
 		Number: one.Number, Bucket: one.Bucket, Topic: one.Topic, MessageID: one.ID, State: string(one.State()), Attempts: one.Attempts,
-		ParkedAt: cli.Instant(one.ParkedAt), RetryIn: cli.Age(one.Wait), Headers: append([]string{}, slices.Sorted(maps.Keys(one.Headers))...), Error: errortext.Masked(one.Error, false),
+		ParkedAt: cli.Instant(one.ParkedAt), RetryIn: cli.Age(one.Wait), Headers: append([]string{}, slices.Sorted(maps.Keys(one.Headers))...), Error: parked.Masked(one.Error, false),
 	}
 	if one.Key != "" {
 		sum := sha256.Sum256([]byte(one.Key))

@@ -11,7 +11,7 @@ import (
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
-	"github.com/oncebox/oncebox/internal/stored/errortext"
+	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -192,7 +192,7 @@ func (e *erasure) expire(ctx context.Context) error {
 func (e *erasure) openErrorTexts(content store.Content) {
 	for i, field := range content.Fields {
 		if field.Name == "reason" || field.Name == "last_error" {
-			content.Fields[i].Value = []byte(errortext.Opened(e.keys, string(field.Value)))
+			content.Fields[i].Value = []byte(parked.Opened(e.keys, string(field.Value)))
 		}
 	}
 }

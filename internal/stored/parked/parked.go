@@ -1,5 +1,5 @@
 // Package parked has the reasons for which an intent waits for an operator, where commands must recognise them,
-// and the mark of a letter that an operator has erased.
+// the masked and sealed forms of any reason, and the mark of a letter that an operator has erased.
 package parked
 
 import (

@@ -1,5 +1,6 @@
 // Package jsontree indexes a JSON document, so that its parts can be visited in any order without decoding or copying
 // them. Time and memory are linear in its size, however deep it is. It accepts what [json.Valid] accepts.
+// The package also checks that a value comes back from JSON as it went in.
 package jsontree
 
 import (

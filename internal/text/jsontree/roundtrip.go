@@ -1,6 +1,4 @@
-// Package roundtrip finds the parts of a value that would not come back from JSON as they went in. Its errors name a field, and
-// never a value. A field with the tag `json:"-"` is left out on purpose, and does not count.
-package roundtrip
+package jsontree
 
 import (
 	"bytes"
@@ -11,8 +9,11 @@ import (
 	"unicode/utf8"
 )
 
-// CheckType returns an error if t has a field that no JSON can be decoded into.
-func CheckType(t reflect.Type) error {
+// These checks find the parts of a value that would not come back from JSON as they went in. Their errors name a field, and
+// never a value. A field with the tag `json:"-"` is left out on purpose, and does not count.
+
+// CheckRoundTripOfType returns an error if t has a field that no JSON can be decoded into.
+func CheckRoundTripOfType(t reflect.Type) error {
 	if place, found := undecodable(t, make(map[reflect.Type]bool)); found {
 		return fmt.Errorf(`%v%s can't be read back from JSON: give it a concrete type such as string, or tag it json:"-"`, t, place)
 	}
@@ -47,8 +48,8 @@ func undecodable(t reflect.Type, seen map[reflect.Type]bool) (place string, foun
 	return "", false
 }
 
-// Check returns an error unless decoding encoded gives value again. A number in an `any` may come back as a float64 of the same value.
-func Check[T any](value T, encoded []byte) error {
+// CheckRoundTrip returns an error unless decoding encoded gives value again. A number in an `any` may come back as a float64 of the same value.
+func CheckRoundTrip[T any](value T, encoded []byte) error {
 	var decoded T
 	failure := json.Unmarshal(encoded, &decoded)
 	place, why := comparison{failed: failure != nil}.loss(reflect.ValueOf(&value).Elem(), reflect.ValueOf(&decoded).Elem())

@@ -1,4 +1,4 @@
-package roundtrip_test
+package jsontree_test
 
 import (
 	"encoding/json"
@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/internal/stored/roundtrip"
+	"github.com/oncebox/oncebox/internal/text/jsontree"
 )
 
 type (
@@ -44,12 +44,12 @@ func check[T any](t *testing.T, value T) error {
 	t.Helper()
 	encoded, err := json.Marshal(value)
 	require.NoError(t, err)
-	return roundtrip.Check(value, encoded)
+	return jsontree.CheckRoundTrip(value, encoded)
 }
 
-func TestCheck_PassesWhatComesBack(t *testing.T) {
+func TestCheckRoundTrip_PassesWhatComesBack(t *testing.T) {
 	t.Parallel()
-	require.NoError(t, roundtrip.CheckType(reflect.TypeFor[order]()))
+	require.NoError(t, jsontree.CheckRoundTripOfType(reflect.TypeFor[order]()))
 	require.NoError(t, check(t, order{}))
 	require.NoError(t, check(t, &order{
 		inner: inner{"Ann"}, Text: "\uFFFD", At: time.Now(), Sum: big.NewInt(7), Raw: json.RawMessage(`{ "a": 1 }`), Lines: []inner{{"a"}, {}},
@@ -58,7 +58,7 @@ func TestCheck_PassesWhatComesBack(t *testing.T) {
 	}))
 }
 
-func TestCheck_NamesTheFieldThatIsLostAndNoValue(t *testing.T) {
+func TestCheckRoundTrip_NamesTheFieldThatIsLostAndNoValue(t *testing.T) {
 	t.Parallel()
 	for field, value := range map[string]order{
 		"order.hidden would":        {hidden: 1},
@@ -82,12 +82,12 @@ func TestCheck_NamesTheFieldThatIsLostAndNoValue(t *testing.T) {
 	}{inner: inner{"a"}}), ".inner.Name would")
 }
 
-func TestCheckType_NamesAFieldThatNothingDecodesInto(t *testing.T) {
+func TestCheckRoundTripOfType_NamesAFieldThatNothingDecodesInto(t *testing.T) {
 	t.Parallel()
 	type node struct {
 		Next     *node
 		Warnings map[string][]error
 	}
-	require.ErrorContains(t, roundtrip.CheckType(reflect.TypeFor[*node]()), "node.Warnings[][] can't be read back")
-	require.ErrorContains(t, roundtrip.CheckType(reflect.TypeFor[struct{ Done func() }]()), ".Done")
+	require.ErrorContains(t, jsontree.CheckRoundTripOfType(reflect.TypeFor[*node]()), "node.Warnings[][] can't be read back")
+	require.ErrorContains(t, jsontree.CheckRoundTripOfType(reflect.TypeFor[struct{ Done func() }]()), ".Done")
 }

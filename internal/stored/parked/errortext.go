@@ -1,8 +1,4 @@
-// Package errortext has the forms of an error's text, which may quote a message: masked for operators who have not asked for it,
-// and sealed for a store that encrypts.
-//
-// Invariant: a sealed text is stored, so its format never changes.
-package errortext
+package parked
 
 import (
 	"encoding/base64"
@@ -12,28 +8,33 @@ import (
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
 	"github.com/oncebox/oncebox/internal/seal"
-	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/text/mask"
-	"github.com/oncebox/oncebox/store"
 )
+
+// The text of an error may quote a message. So it is masked for operators who have not asked for it, and sealed for a store that encrypts.
+//
+// Invariant: a sealed text is stored, so its format never changes.
+
+// NoSaga is the text of store.ErrNoSaga.
+const NoSaga = "no such instance of a saga"
 
 // marks are oncebox's own words, by which a stored text is recognised wherever it has them. They stay readable.
 var marks = []string{
-	provider.ErrFinalError.Error(), parked.MayHaveCommitted, strings.TrimSpace(parked.Late), store.ErrNoSaga.Error(),
+	provider.ErrFinalError.Error(), MayHaveCommitted, strings.TrimSpace(Late), NoSaga,
 	letter.ErrNeedless.Error(), letter.ErrAfterUndoing.Error(), letter.ErrRefusedAfterAll.Error(), letter.ErrSecondEvent.Error(),
 	letter.ErrLateEvent.Error(), letter.ErrContradicts.Error(), letter.ErrSwept.Error(), letter.ErrOldCommand.Error(), letter.ErrOldEvent.Error(),
 }
 
 var (
 	// ownStart is a beginning with a time or a name that is no data: of a job that asks for a delay, or of a copy for another consumer.
-	ownStart   = regexp.MustCompile(`^(next try after [\d.a-zµ]+: |` + parked.Foreign + `\S+ ?)`)
+	ownStart   = regexp.MustCompile(`^(next try after [\d.a-zµ]+: |` + Foreign + `\S+ ?)`)
 	ciphertext = regexp.MustCompile(`\n\[sealed ([A-Za-z0-9+/=]+)\]`)
 	purpose    = []byte("error text")
 )
 
-// Masked returns the first line of a text with its data masked, and the marks of its other lines. unread is as in [parked.Pattern].
+// Masked returns the first line of a text with its data masked, and the marks of its other lines. unread is as in [Pattern].
 func Masked(text string, unread bool) string {
-	if parked.IsRestored(text) {
+	if IsRestored(text) {
 		return text
 	}
 	own := ownStart.FindString(text)
@@ -46,13 +47,13 @@ func Masked(text string, unread bool) string {
 	return masked
 }
 
-// mostSealed bytes leave room in [store.MaxReasonBytes] for the masked text, and for the lines that a letter adds.
+// mostSealed bytes leave room in store.MaxReasonBytes for the masked text, and for the lines that a letter adds.
 const mostSealed = 700
 
 // Sealed returns a text as it is stored. If keys encrypt, that is the masked text, and a line with the first 700 bytes as ciphertext.
 // If encrypting fails, only the masked text is kept.
-func Sealed(keys store.AEAD, text string, unread bool) string {
-	if !seal.Encrypts(keys) || ciphertext.MatchString(text) && parked.IsUnbooked(text) { // a parked record passes its stored reason on
+func Sealed(keys seal.AEAD, text string, unread bool) string {
+	if !seal.Encrypts(keys) || ciphertext.MatchString(text) && IsUnbooked(text) { // a parked record passes its stored reason on
 		return text
 	}
 	masked := Masked(text, unread)
@@ -67,7 +68,7 @@ func Sealed(keys store.AEAD, text string, unread bool) string {
 }
 
 // Opened is the inverse of [Sealed]. A text that the keys can't decrypt is returned as it is.
-func Opened(keys store.AEAD, stored string) string {
+func Opened(keys seal.AEAD, stored string) string {
 	at := ciphertext.FindStringSubmatchIndex(stored)
 	if at == nil || keys == nil {
 		return stored

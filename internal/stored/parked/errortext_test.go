@@ -1,4 +1,4 @@
-package errortext_test
+package parked_test
 
 import (
 	"strings"
@@ -10,7 +10,6 @@ import (
 	"github.com/oncebox/oncebox/consumer/sealed"
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/sagas/letter"
-	"github.com/oncebox/oncebox/internal/stored/errortext"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/store"
 )
@@ -23,20 +22,20 @@ func TestSealed_HidesTheDataAndKeepsTheMarks(t *testing.T) {
 	require.NoError(t, err)
 	text := parked.Unbooked + `no user "ann@example.com"` + "\nAnn Smith: " + provider.ErrFinalError.Error() + "\n" + letter.ErrSecondEvent.Error()
 
-	stored := errortext.Sealed(keys, text, false)
+	stored := parked.Sealed(keys, text, false)
 	require.NotRegexp(t, `ann@|Ann Smith`, stored)
 	require.True(t, parked.IsUnbooked(stored) && parked.IsFinal(stored) && letter.Says(stored, letter.ErrSecondEvent))
-	require.Equal(t, text+parked.Late, errortext.Opened(keys, stored+parked.Late))
-	require.Equal(t, stored, errortext.Opened(other, stored))
-	require.Equal(t, stored, errortext.Opened(nil, stored))
-	require.Equal(t, stored, errortext.Sealed(keys, stored, false))
-	require.Equal(t, text, errortext.Sealed(nil, text, false))
-	require.Equal(t, text, errortext.Sealed(store.DecryptOnly(keys), text, false))
+	require.Equal(t, text+parked.Late, parked.Opened(keys, stored+parked.Late))
+	require.Equal(t, stored, parked.Opened(other, stored))
+	require.Equal(t, stored, parked.Opened(nil, stored))
+	require.Equal(t, stored, parked.Sealed(keys, stored, false))
+	require.Equal(t, text, parked.Sealed(nil, text, false))
+	require.Equal(t, text, parked.Sealed(store.DecryptOnly(keys), text, false))
 
 	for _, own := range []string{parked.Restored(time.Now()) + parked.Swept, parked.Superseded, store.Repeated, "next try after 1m30s: it is busy"} {
-		require.Equal(t, own, errortext.Sealed(keys, own, false))
+		require.Equal(t, own, parked.Sealed(keys, own, false))
 	}
-	long := letter.Step{Saga: "checkout", Name: "charge"}.Into(errortext.Sealed(keys, strings.Repeat("word 1 ", 1000), false)) + parked.Late
+	long := letter.Step{Saga: "checkout", Name: "charge"}.Into(parked.Sealed(keys, strings.Repeat("word 1 ", 1000), false)) + parked.Late
 	require.LessOrEqual(t, len(long), store.MaxReasonBytes)
-	require.True(t, strings.HasPrefix(errortext.Opened(keys, long), "word 1 word 1"))
+	require.True(t, strings.HasPrefix(parked.Opened(keys, long), "word 1 word 1"))
 }
