@@ -129,7 +129,7 @@ func (r *run) admitPerformers(ctx context.Context, stored *servicestate.Parts) (
 		}
 		return true
 	})
-	stored.Performers = append(kept, slices.DeleteFunc(own, func(is servicestate.Performer) bool { return slices.Contains(kept, is) })...)
+	stored.Performers = slices.Concat(kept, slices.DeleteFunc(own, func(is servicestate.Performer) bool { return slices.Contains(kept, is) }))
 	return wrong
 }
 
