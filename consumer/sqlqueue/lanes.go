@@ -186,7 +186,8 @@ func (r *laneReader) trip(ctx context.Context, t *tenure, room int) ([]inLane, e
 	holds := floor != nil && !slices.Equal(*floor, t.last)
 	var finished []*row
 	if floor != nil && !slices.Equal(*floor, t.kept) {
-		finished = []*row{{after: *floor}}
+		highest := streams.Front(t.last) // a server that has this row has given out all IDs before it
+		finished = []*row{{place: place{highest[0], highest[1]}, uuid: t.front, after: *floor}}
 	}
 	if renews := holds && now.Sub(r.leased) > r.config.Lease/3; t.lost || room == 0 && finished == nil && !renews {
 		return nil, nil

@@ -1,6 +1,7 @@
 package sqlqueue_test
 
 import (
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -149,4 +150,30 @@ func TestStream_RenumberingKeepsWhatAnOpenTransactionPublishesLater(t *testing.T
 	require.NoError(t, err)
 	require.NoError(t, tx.Commit(t.Context()))
 	require.Equal(t, []string{"slow"}, b.read("billing", 1))
+}
+
+func TestStream_AnAckOfARowThatTheServerHasLostSkipsNothing(t *testing.T) {
+	t.Parallel()
+	for _, concurrency := range []int{1, 4} {
+		for name, failOver := range map[string]string{
+			"its place is empty":        `DELETE FROM {messages} WHERE uuid = 'order-0'`,
+			"another row has its place": `UPDATE {messages} SET uuid = 'another' WHERE uuid = 'order-0'`,
+		} {
+			t.Run(fmt.Sprint(name, " with a concurrency of ", concurrency), func(t *testing.T) {
+				t.Parallel()
+				b := setup(t, true)
+				b.make("orders")
+				var earlier string
+				require.NoError(t, b.db.Pool.QueryRow(t.Context(), `SELECT pg_current_xact_id()::text`).Scan(&earlier))
+				b.publish(0, 1)
+				messages, err := b.subscriber(func(config *sqlqueue.Config) { config.Batch, config.Concurrency = 1, concurrency }).Subscribe(t.Context(), "orders")
+				require.NoError(t, err)
+				inFlight := <-messages
+				b.exec(strings.ReplaceAll(`WITH lost AS (`+failOver+`) INSERT INTO {messages} (uuid, transaction_id) VALUES ('new', $1::text::xid8)`,
+					"{messages}", b.in("watermill_orders")), earlier)
+				inFlight.Ack()
+				require.Equal(t, []string{"new"}, b.readFrom(messages, 1))
+			})
+		}
+	}
 }

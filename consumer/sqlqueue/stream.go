@@ -39,6 +39,9 @@ func newStream(named names, config Config, reader string) *stream {
 // saveProgress stores the progress $2, unless the group's front is no longer $3: an operator may have rewound it, or watermill-sql's
 // subscriber moved it, which also locks it while running. With or without $2, it closes the gaps of transactions that have ended and
 // are read.
+//
+// A new front is stored only if this server has the row $4, $5 with the UUID $6. A server that has lost that row gives
+// its transaction's ID out again, so its own rows may lie before that front.
 const saveProgress = `
 WITH stored AS MATERIALIZED (
   SELECT place.xmin AS writer, ` + streams.Progress + ` AS was FROM {offsets} AS place WHERE consumer_group = $1
@@ -51,7 +54,10 @@ WITH stored AS MATERIALIZED (
     ORDER BY at
   ) AS progress
   FROM stored, coalesce($2::bigint[], was) AS given
-  WHERE $2::bigint[] IS NULL OR was[cardinality(was) - 1:] = $3::bigint[]
+  WHERE $2::bigint[] IS NULL OR was[cardinality(was) - 1:] = $3::bigint[] AND (
+    given[cardinality(given) - 1:] = $3::bigint[]
+    OR (SELECT uuid::text FROM {messages} WHERE transaction_id = $4::bigint::text::xid8 AND "offset" = $5::bigint) = $6::text
+  )
 ), moved AS (
   UPDATE {offsets} AS place SET (last_processed_transaction_id, offset_acked) = (
     SELECT progress[1]::text::xid8, progress[2] WHERE cardinality(progress) = 2
@@ -88,15 +94,15 @@ ON CONFLICT (messages, consumer_group, reader) DO UPDATE SET taken = excluded.ta
 )
 
 func (s *stream) settle(acked []*row, _ []nacked) *pgx.Batch {
-	var progress []int64
+	last := new(row)
 	if s.moved, s.inherited = s.saved, false; len(acked) > 0 {
-		progress = acked[len(acked)-1].after
-		s.moved = streams.Front(progress)
+		last = acked[len(acked)-1]
+		s.moved = streams.Front(last.after)
 	}
 	trip := streams.NewTrip(impatient)
 	trip.Queue(s.check, s.group).QueryRow(s.refuseRestored) // the database may have been replaced since the last trip
 	trip.Queue(lock, s.lock)
-	trip.Queue(s.save, s.group, progress, s.saved[:]).Exec(func(moved pgconn.CommandTag) error {
+	trip.Queue(s.save, s.group, last.after, s.saved[:], last.transaction, last.offset, last.uuid).Exec(func(moved pgconn.CommandTag) error {
 		s.wrote = moved.RowsAffected() > 0
 		return nil
 	})
