@@ -75,7 +75,7 @@ func answerIn(err error) (starting, answered bool) {
 		SQLState() string
 	}](err); is {
 		if answer.SQLState() == "08P01" { // PgBouncer has this code for a wrong password too
-			return says(answer, "server down", "connect failed", "query_wait_timeout", "the database system is"), true
+			return says(answer, "server down", "connect failed", "query_wait_timeout", "the database system is", "try again later", "conn crashed", "DNS lookup failed"), true
 		}
 		return unavailable.Postgres.Stop(unavailable.Start, answer.SQLState()), true
 	}
