@@ -33,7 +33,7 @@ func (r *run) lookForSigns(ctx context.Context) {
 		err = servicestate.SuspectBackup(ctx, r.db.roles)
 	}
 	if state.Sign != "" {
-		r.config.Logger.ErrorContext(ctx, "the database seems to have gone back, and no restore was begun: "+state.Outlook(), "sign", state.Sign,
+		r.config.Logger.ErrorContext(ctx, "the database seems to have gone back, and no restore was begun: payments, jobs, delayed messages and timeouts wait for an operator", "sign", state.Sign,
 			"next", "stop the services, and run "+repair.Mention(repair.BeginRestore{})+"; if nothing was lost, run "+repair.Mention(repair.EndRestore{}))
 	} else if err != nil {
 		r.config.Logger.DebugContext(ctx, "service can't look for signs of a restore", "error", err)

@@ -333,7 +333,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: 'The database of {{ $labels.job }} seems to have lost writes'
-          description: 'Payments wait, or may be made again. `oncebox stuck` says which, and shows the sign.'
+          description: 'Payments wait for an operator. `oncebox stuck` shows the sign.'
           runbook_url: https://github.com/oncebox/oncebox/blob/main/docs/operations.md#restores
 
       - alert: OnceboxEffectAfterUndoing

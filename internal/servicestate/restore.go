@@ -30,9 +30,10 @@ type Restore struct {
 	// Server is what follows in that result, and changes with each start of the server.
 	Server string `json:"server,omitempty"`
 	// Sign says why the store seems to have gone back although no restore was begun, or is empty. Noticed is since when.
+	// No payment, job, delayed message or timeout runs then, until an operator has answered.
 	Sign    string    `json:"sign,omitempty"`
 	Noticed time.Time `json:"noticed,omitzero"`
-	// Proven means that no planned move gives that sign. Nothing leaves the store then, until an operator has answered.
+	// Proven is set with each Sign, since a process of v0.7.0 holds work only then.
 	Proven bool `json:"proven,omitempty"`
 	// Checking is until when consumers may still prove that a failover has lost writes, by the clock of a process.
 	Checking time.Time `json:"checking,omitzero"`
@@ -42,15 +43,7 @@ type Restore struct {
 func (s Restore) Holds() bool { return s.Open || s.IsSuspect() }
 
 // IsSuspect reports whether timeouts and retries must wait too, since they may have run in lost writes that no restore covers yet.
-func (s Restore) IsSuspect() bool { return s.Proven || time.Now().Before(s.Checking) }
-
-// Outlook says what follows from a Sign.
-func (s Restore) Outlook() string {
-	if s.Proven {
-		return "payments, jobs, delayed messages and timeouts wait for an operator"
-	}
-	return "payments may be made again"
-}
+func (s Restore) IsSuspect() bool { return s.Sign != "" || time.Now().Before(s.Checking) }
 
 // Doubts reports whether work that began at a time may have been done before the restore. A zero time is an unknown one.
 func (s Restore) Doubts(began time.Time) bool { return !began.IsZero() && began.Before(s.Until) }

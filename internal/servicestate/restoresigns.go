@@ -28,21 +28,18 @@ func HomeOf(ctx context.Context, st *roles.Store) string {
 
 // home is a result of [roles.Housed].Home. Only Postgres has more than an ID, and v0.5.0 has stored only the first three.
 type home struct {
-	id, version, cluster, timeline, name string
-	started                              time.Time
+	id, version, cluster, timeline string
+	started                        time.Time
 }
 
 func parseHome(text string) home {
-	fields := append(strings.Fields(text), "", "", "", "", "", "")
-	found := home{id: fields[0], version: fields[1], cluster: fields[2], timeline: fields[3], name: fields[5]}
+	fields := append(strings.Fields(text), "", "", "", "", "")
+	found := home{id: fields[0], version: fields[1], cluster: fields[2], timeline: fields[3]}
 	if seconds, err := strconv.ParseFloat(fields[4], 64); err == nil {
 		found.started = time.UnixMilli(int64(math.Round(seconds * 1000)))
 	}
 	return found
 }
-
-// replaced is the only sign of the store's own that counts as proof. A planned move goes to another server, or another name.
-const replaced = "it was replaced by a copy, as from a dump"
 
 // longOutage is more than a server takes to start again, and less than a snapshot is old when it runs.
 const longOutage = 10 * time.Minute
@@ -53,8 +50,6 @@ func (s Restore) signIn(ctx context.Context, st *roles.Store, now string) string
 	switch {
 	case was.id == "" || is.id == "":
 		return ""
-	case was.id != is.id && was.name != "" && was.name == is.name && was.cluster == is.cluster:
-		return replaced
 	case was.id != is.id, was.cluster != "" && was.version == is.version && was.cluster != is.cluster:
 		return "it is a copy, as from a dump"
 	case was.cluster != is.cluster, is.started.Equal(was.started):
@@ -105,7 +100,7 @@ func (s *Restore) setHome(text string) {
 
 // NoticeRestore looks for signs that the store has gone back, stores the first, and returns the state. The sign stays until [DeclareRestore] or [EndRestore].
 //
-// ahead returns a sign that is proof, or nothing. It is to ignore what has happened before the time that it gets.
+// ahead returns the broker's sign, or nothing. It is to ignore what has happened before the time that it gets.
 func NoticeRestore(ctx context.Context, st *roles.Store, now time.Time, ahead func(since time.Time) string) (Restore, error) {
 	if st.Contracts == nil || !CanHoldRestore(st) {
 		return Restore{}, nil
@@ -115,10 +110,8 @@ func NoticeRestore(ctx context.Context, st *roles.Store, now time.Time, ahead fu
 		if s.Sign != "" {
 			return nil
 		}
-		own, proof := s.signIn(ctx, st, home), ahead(s.Until)
-		s.Sign, s.Proven = cmp.Or(own, proof), own == replaced || proof != ""
-		if s.Sign != "" {
-			s.Noticed = now
+		if s.Sign = cmp.Or(s.signIn(ctx, st, home), ahead(s.Until)); s.Sign != "" {
+			s.Noticed, s.Proven = now, true
 		} else if home != "" {
 			s.setHome(home)
 		}

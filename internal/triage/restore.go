@@ -24,7 +24,7 @@ func (f *Facts) FindRestore(ctx context.Context, st *roles.Store) (err error) {
 
 func (f Facts) ofRestore() (needs []Need) {
 	if f.Restore.Sign != "" {
-		needs = append(needs, GoneBack.state("database", f.Restore.Noticed, f.Restore.Sign+"; "+f.Restore.Outlook()))
+		needs = append(needs, GoneBack.state("database", f.Restore.Noticed, f.Restore.Sign+"; payments, jobs, delayed messages and timeouts wait for an operator"))
 	}
 	if f.backup.HasLost(f.Restore) {
 		needs = append(needs, FailoverLoss.state("database", f.backup.For))

@@ -79,23 +79,21 @@ func (m *market) awaitAllHasLeft() {
 	require.Empty(m.t, m.letters("paying"))
 }
 
-func TestGoneBack_WithProofNothingLeavesUntilAnOperatorHasAnswered(t *testing.T) {
-	m := startsOnACopy(t, func(*bed) {})
-	require.Contains(t, m.needs()[triage.GoneBack], "wait for an operator")
-	m.await("paying busy", 2) // that is longer than several times of the job, and several polls
-	require.Empty(t, m.book())
-	require.Len(t, m.column(`SELECT message_id FROM `+m.db.Schema+`.outbox_delayed`), 1)
-	_, err := repair.EndRestore{Order: asAnn}.Do(t.Context(), roles.Of(m.Store()))
-	require.NoError(t, err)
-	m.awaitAllHasLeft()
-}
-
-func TestGoneBack_ASignThatAPlannedMoveGivesStopsNothing(t *testing.T) {
+func TestGoneBack_NothingLeavesUntilAnOperatorHasAnswered(t *testing.T) {
 	t.Parallel()
-	for name, pattern := range map[string]string{"to another server": `("home":"[^"]*)"`, "to another name": `("server":"[^"]*)"`} {
+	for name, pattern := range map[string]string{"in its place": "", "on another server": `("home":"[^"]*)"`, "under another name": `("server":"[^"]*)"`} {
 		t.Run(name, func(t *testing.T) {
-			m := startsOnACopy(t, func(b *bed) { b.editRecord(" restore", pattern, `\10"`) })
-			require.Contains(t, m.needs()[triage.GoneBack], "payments may be made again")
+			m := startsOnACopy(t, func(b *bed) {
+				if pattern != "" {
+					b.editRecord(" restore", pattern, `\10"`)
+				}
+			})
+			require.Contains(t, m.needs()[triage.GoneBack], "wait for an operator")
+			m.await("paying busy", 2) // that is longer than several times of the job, and several polls
+			require.Empty(t, m.book())
+			require.Len(t, m.column(`SELECT message_id FROM `+m.db.Schema+`.outbox_delayed`), 1)
+			_, err := repair.EndRestore{Order: asAnn}.Do(t.Context(), roles.Of(m.Store()))
+			require.NoError(t, err)
 			m.awaitAllHasLeft()
 		})
 	}

@@ -137,7 +137,7 @@ func (w *world) runUnannounced(s step, db *database, backup time.Time) {
 		}
 	}
 	for _, one := range w.bank.statement()[movements:] {
-		if verb := w.ledger.intent(one.id).Verb; !state.Proven && (verb == "buy" || verb == "send" && isUnwarned("paying")) {
+		if verb := w.ledger.intent(one.id).Verb; state.Sign == "" && (verb == "buy" || verb == "send" && isUnwarned("paying")) {
 			w.ledger.mark(unwarned, one.String())
 		}
 	}
