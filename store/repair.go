@@ -274,7 +274,8 @@ func (o RedriveOrder) copyOf(letter StoredLetter, topic string, age time.Duratio
 		sent.ID = headers.Digest(letter.MessageID)
 	}
 	own := []string{topicOf(letter), letter.Metadata["amqp_routing_key"], letter.Metadata["amqp_exchange"]}
-	if own[0] == "" || slices.Contains(own, topic) {
+	isOfEndpoint := letter.MessageID == "" && letter.Metadata[headers.WebhookSender] != "" // no consumer has had it yet
+	if own[0] == "" && !isOfEndpoint || slices.Contains(own, topic) {
 		sent.Consumer, sent.Original = letter.Consumer.Name, headers.Original(letter.Metadata, letter.MessageID)
 	}
 	return sent

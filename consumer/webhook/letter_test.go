@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer/consumertest"
 	"github.com/oncebox/oncebox/consumer/webhook"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -91,6 +92,7 @@ func TestAdyen_AnotherEventWithAKnownIdentityIsALetterThatReachesEveryReader(t *
 	}
 	for _, message := range b.stored() {
 		ids[message.Headers[webhook.HeaderID]] = true
+		require.Empty(t, headers.ParseCopy(message.Headers[headers.Redrive]).Consumer, "the other consumers would skip it")
 	}
 	require.Len(t, ids, 4)
 }

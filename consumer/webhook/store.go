@@ -17,6 +17,7 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -27,7 +28,7 @@ const (
 	// its length. Consumers use it as their key.
 	HeaderID = "webhook_id"
 	// HeaderSender holds the sender's name.
-	HeaderSender = "webhook_sender"
+	HeaderSender = headers.WebhookSender
 	// HeaderType holds the event's type, if it has one.
 	HeaderType = "webhook_type"
 	// HeaderScope holds the event's scope, such as an account, if the sender provides one.

@@ -78,3 +78,6 @@ func Digest(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(sum[:16])
 }
+
+// WebhookSender names the sender of an event that a webhook has taken.
+const WebhookSender = "webhook_sender"
