@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
 	"unicode/utf8"
 )
 
@@ -74,6 +75,7 @@ func (c comparison) loss(sent, back reflect.Value) (place, why string) {
 		if c.failed && sent.CanInterface() && json.Unmarshal(encode(sent), reflect.New(sent.Type()).Interface()) != nil {
 			return "", "its type can't decode what it encodes"
 		}
+		return lossBesideEmbedded(sent, back)
 	case kind == reflect.Interface:
 		if !sent.IsNil() && (!isPlain(sent.Elem()) || !bytes.Equal(encode(sent), encode(back))) {
 			return "", "an interface keeps only valid texts, booleans, numbers that fit a float64, and lists and maps of those"
@@ -91,6 +93,24 @@ func (c comparison) loss(sent, back reflect.Value) (place, why string) {
 		return "", "it is not valid UTF-8, so make it a []byte"
 	case !sent.IsZero() && (!sent.Comparable() || !sent.Equal(back)):
 		return "", differs
+	}
+	return "", ""
+}
+
+// lossBesideEmbedded finds a field that has come back empty in a struct which embeds a type that decodes itself, such as
+// time.Time. Go promotes that type's methods, so JSON has nothing of the other fields.
+func lossBesideEmbedded(sent, back reflect.Value) (place, why string) {
+	if sent.Kind() != reflect.Struct {
+		return "", ""
+	}
+	fields := slices.Collect(sent.Type().Fields())
+	embedded := slices.IndexFunc(fields, func(field reflect.StructField) bool {
+		return field.Anonymous && (decodesItself(field.Type) || field.Type.Kind() == reflect.Pointer && decodesItself(field.Type.Elem()))
+	})
+	for i, field := range fields {
+		if embedded >= 0 && i != embedded && !isLeftOut(field) && !sent.Field(i).IsZero() && back.Field(i).IsZero() {
+			return "." + field.Name, "JSON has only the embedded " + fields[embedded].Name + ", so give that a field name"
+		}
 	}
 	return "", ""
 }

@@ -91,3 +91,13 @@ func TestCheckRoundTripOfType_NamesAFieldThatNothingDecodesInto(t *testing.T) {
 	require.ErrorContains(t, jsontree.CheckRoundTripOfType(reflect.TypeFor[*node]()), "node.Warnings[][] can't be read back")
 	require.ErrorContains(t, jsontree.CheckRoundTripOfType(reflect.TypeFor[struct{ Done func() }]()), ".Done")
 }
+
+func TestCheckRoundTrip_NamesAFieldThatAnEmbeddedTypeHides(t *testing.T) {
+	t.Parallel()
+	type payment struct {
+		time.Time
+		Cents int
+	}
+	require.NoError(t, check(t, payment{Time: time.Now()}))
+	require.ErrorContains(t, check(t, []payment{{time.Now(), 700}}), "[].Cents would not come back from JSON as it is: JSON has only the embedded Time")
+}
