@@ -260,7 +260,8 @@ func newExample(t *testing.T, program, page, heading string) *example {
 	// The commands of the pages name no schema.
 	e.databaseName, e.db.Schema = e.db.Schema, "oncebox"
 	e.exec(bookTable + `; ALTER SCHEMA ` + e.databaseName + ` RENAME TO oncebox`)
-	e.exec(`UPDATE oncebox.sweep SET done_at = now()`) // the database is a copy of one that may be old
+	e.exec(`UPDATE oncebox.sweep SET done_at = now()`)                                     // the database is a copy of one that may be old
+	e.exec(`UPDATE oncebox.outbox_origin SET id = '0198f1a2-7c3e-4d5b-9a60-2f4e8b1c7d39'`) // the pages show keys of one namespace
 
 	pageLock.Lock()
 	defer pageLock.Unlock()
