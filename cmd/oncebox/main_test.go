@@ -33,11 +33,11 @@ func TestMigrate_StatusTellsWhatUpDoes(t *testing.T) {
 
 	status, out, errOut = execute(t, "", "migrate", "up", "--schema", db.Schema)
 	require.Zero(t, status, errOut)
-	require.Contains(t, out, "from 0 to 14")
+	require.Contains(t, out, "from 0 to 15")
 
 	status, out, errOut = execute(t, "", "migrate", "status", "--json", "--schema", db.Schema)
 	require.Zero(t, status, errOut)
-	require.JSONEq(t, `{"schema": "`+db.Schema+`", "current": 14, "latest": 14}`, out)
+	require.JSONEq(t, `{"schema": "`+db.Schema+`", "current": 15, "latest": 15}`, out)
 }
 
 func TestMigrate_SaysWhichVariableIsMissing(t *testing.T) {

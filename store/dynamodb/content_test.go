@@ -130,7 +130,7 @@ func TestStore_EncryptsContentAndErasesAPerson(t *testing.T) {
 				require.Empty(t, kinds)
 			} else {
 				require.Empty(t, b.holding("marked content"))
-				require.Equal(t, map[string]int{"dead letters": 1, "delayed messages": 1, "parked messages": 1}, kinds)
+				require.Equal(t, map[string]int{"dead letters": 1, "delayed messages": 1, "parked messages": 1, "stored answers": 2}, kinds)
 			}
 			b.search(func(place string, piece store.Content) {
 				order := store.ErasureOrder{Place: place, Key: piece.Key, Fields: make(map[string]string), Who: "ops", Why: "asked"}

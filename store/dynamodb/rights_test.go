@@ -68,6 +68,7 @@ func TestManual_ThePolicyNamesEveryActionThatIsSentAndNoOther(t *testing.T) {
 			}
 		}
 	}
+	delete(sent, "dynamodb:Options") // that method of the client sends nothing
 	var policy struct {
 		Statement []struct{ Action, Resource []string }
 	}

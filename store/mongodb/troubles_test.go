@@ -61,7 +61,7 @@ func (b bed) troubles(on *servers) storetest.Troubles {
 // A process that takes this one for dead kills the sessions that it has listed.
 func TestSessions_OfTransactionsDoNotGoToTheProgramsOwnQueries(t *testing.T) {
 	onBoth(t, func(t *testing.T, on *servers) {
-		b := bedIn(t, connect(t, on.options(t)).Database(on.database(t).Name()), mongodb.Config{})
+		b := bedIn(t, connect(t, mongodb.Guard(on.options(t))).Database(on.database(t).Name()), mongodb.Config{})
 		unit, ctx := b.take("a")
 		listed := mongo.SessionFromContext(ctx).ID()
 		require.NoError(t, b.book(ctx, "a"))

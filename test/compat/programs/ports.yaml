@@ -6,3 +6,11 @@
 - break: Reading
   old: s.Configure(func(c *oncebox.Settings) { c.Reading = oncebox.Strict })
   new: ""
+- break: Guard
+  old: "Credentials: client.Options().Credentials})\n\treturn a.deploy("
+  new: "Credentials: client.Options().Credentials}, dynamodb.Guard)\n\treturn a.deploy("
+- break: Fingerprint
+  old: "\treturn oncebox.AddSaga(s, saga.Definition[Order]{\n"
+  new: |
+    return oncebox.AddSaga(s, saga.Definition[Order]{
+    Fingerprint: dedup.Schema{Fields: []dedup.Field{{Name: "Item"}, {Name: "City"}, {Name: "Pieces"}, {Name: "Cents"}}},

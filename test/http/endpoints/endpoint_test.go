@@ -178,7 +178,7 @@ func runsWithoutAKey(b *bed) {
 	guard := b.guard(func(c *httpguard.Config) { c.Optional = true })
 	for _, code := range []int{created, created, refused, failed} {
 		keyless, put := b.request(1), b.request(1)
-		keyless.Header, put.Method = nil, http.MethodPut
+		keyless.Header, put.Header, put.Method = nil, nil, http.MethodPut
 		require.Equal(b.t, code, serve(guard.Middleware(b.handler(status(code))), keyless).Code)
 		require.Equal(b.t, code, serve(guard.Handler(b.handler(status(code))), put).Code)
 	}

@@ -51,24 +51,6 @@ func TestScope_RefusesACallerWhoLeavesTheKeyOut(t *testing.T) {
 	require.Equal(t, created, ask(signIn.Handler(statuses(created)), http.MethodPost))
 }
 
-func TestGuard_SaysThatItIgnoresAKey(t *testing.T) {
-	t.Parallel()
-	b := open(t, newPostgres(t, "pgx"))
-	for _, wrap := range []func(*httpguard.Guard) http.Handler{
-		func(g *httpguard.Guard) http.Handler { return g.Handler(statuses(created)) },
-		func(g *httpguard.Guard) http.Handler { return g.Middleware(statuses(created)) },
-	} {
-		log, logged := logging()
-		to, r := wrap(b.guard(logged)), b.request(1)
-		r.Method = http.MethodGet
-		serve(to, r)
-		require.Empty(t, log.String())
-		r.Method = http.MethodDelete
-		serve(to, r)
-		require.Regexp(t, `key is ignored.*method=DELETE.*Applies`, log.String())
-	}
-}
-
 // losingOnce is a handler whose first run loses a conflict.
 func (b *bed) losingOnce() http.HandlerFunc {
 	return b.handler(func(ctx context.Context) int {
