@@ -14,7 +14,6 @@ import (
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/engine/defaults"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
-	"github.com/oncebox/oncebox/internal/text/mask"
 )
 
 // Delivery is a message as a broker's own client has received it. The functions of [Config], such as Key, see it as a
@@ -98,7 +97,7 @@ func (c *core) deliver(ctx context.Context, d Delivery, handle func(context.Cont
 		}
 		if !engine.IsBlameless(err) {
 			c.shared.LogFault(ctx, slog.LevelWarn, "message has failed, and is retried",
-				append([]any{"topic", d.Topic, "cause", mask.Pattern(err.Error())}, engine.ClaimOf(err)...)...)
+				append([]any{"topic", d.Topic, "cause", engine.CauseOf(err)}, engine.ClaimOf(err)...)...)
 		}
 		deadline.Sleep(ctx, min(delay.Or(defaults.NackDelay), MaxNackHold))
 	}

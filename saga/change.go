@@ -51,7 +51,7 @@ func (d *definition) changeBy(out outcome, current store.Saga, keys store.AEAD) 
 		change.Data = out.data
 	}
 	if change.Reason = out.note; out.err != nil {
-		change.Reason = reasons.Sealed(keys, out.err.Error(), false)
+		change.Reason = reasons.Sealed(keys, out.err.Error(), false, string(change.Data))
 	} else if out.what == overdue && next.Status.Parked() {
 		change.Reason = unanswered
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -74,8 +75,8 @@ func TestShow_MasksAnErrorUnlessItsFlagAsksForIt(t *testing.T) {
 	require.NoError(t, err)
 	const address = "ann@example.com"
 	for _, keys := range []store.AEAD{nil, keys} {
-		reason := parked.Sealed(keys, "no account for "+address, false)
-		require.NoError(t, b.Quarantine(t.Context(), store.DeadLetter{Consumer: billing, Class: dedup.ClassPermanent, Reason: reason, Payload: []byte(reason)}))
+		reason := parked.Sealed(keys, "no account for "+address+" Smith", false, "Smith")
+		require.NoError(t, b.Quarantine(t.Context(), store.DeadLetter{Consumer: billing, Class: dedup.ClassPermanent, Reason: reason, Payload: []byte(strconv.FormatBool(keys != nil) + " Smith")}))
 	}
 	letters, err := b.Letters(t.Context(), billing.Name, 10)
 	require.NoError(t, err)
@@ -86,7 +87,10 @@ func TestShow_MasksAnErrorUnlessItsFlagAsksForIt(t *testing.T) {
 			require.Contains(t, out, "no account for #")
 			require.NotContains(t, out, address)
 		}
-		out, _ := b.do(0, "dead", "show", dedup.ClaimID(letter.ID).String(), "--payload")
+		out, _ := b.do(0, "dead", "show", dedup.ClaimID(letter.ID).String())
+		require.NotContains(t, out, "Smith")
+		status, out, _ := execute(t, "", "dead", "show", dedup.ClaimID(letter.ID).String(), "--payload", "--schema", b.db.Schema)
+		require.Zero(t, status)
 		require.Regexp(t, "reason +no account for "+address, out)
 	}
 }

@@ -59,7 +59,7 @@ func (l *Leased) answerRefusal(ctx context.Context, e *leasedDelivery, o *owned,
 		err = l.settle(ctx, o, ending, inTurn(write, refusal.Answer))
 	}
 	if err != nil {
-		released := l.release(ctx, o, store.Release{Counted: l.classOf(err).Counted(), Reason: l.storedText(refusal.Error())})
+		released := l.release(ctx, o, store.Release{Counted: l.classOf(err).Counted(), Reason: l.storedText(e.delivery, refusal.Error())})
 		return l.unavailable(ctx, e, l.classOf(err), errors.Join(err, released))
 	}
 	failpoint.Hit(failpoint.Settled)
@@ -87,12 +87,12 @@ func (c *Core) reason(d *delivery, err error) string {
 	if stray, is := errors.AsType[strayError](err); is && d.isOlderThan(stray.retention) {
 		err = fmt.Errorf("%w\n%w", err, letter.ErrOldEvent)
 	}
-	return letter.Reason(parked.Sealed(c.roles.Bounds().Encryption, err.Error(), d.claim.ID.IsZero()), d.message.Metadata, c.service.Receiver)
+	return letter.Reason(parked.Sealed(c.roles.Bounds().Encryption, err.Error(), d.claim.ID.IsZero(), d.sources()...), d.message.Metadata, c.service.Receiver)
 }
 
 // storedText returns the text of a failure for a record.
-func (c *Core) storedText(text string) string {
-	return parked.Sealed(c.roles.Bounds().Encryption, text, false)
+func (c *Core) storedText(d *delivery, text string) string {
+	return parked.Sealed(c.roles.Bounds().Encryption, text, false, d.sources()...)
 }
 
 // Waits returns the error of a handler that has done nothing, and whose message must come again after a pause. Nothing has

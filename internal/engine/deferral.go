@@ -376,7 +376,7 @@ func (c *Core) deferFailed(ctx context.Context, d *delivery, event Event, err er
 		return true
 	}
 	if log := d.deferral.config.LogFailure; log != nil {
-		log(d.message, fmt.Errorf("consumer %s: claim %s: %w", c.config.Name, d.claim.ID, err))
+		log(d.message, fmt.Errorf("consumer %s: claim %s: %w", c.config.Name, d.claim.ID, quotingError{err, d.sources()}))
 	} else {
 		c.LogFault(ctx, slog.LevelInfo, "message has failed, and is deferred", "claim", d.claim.ID.String())
 	}

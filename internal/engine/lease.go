@@ -217,7 +217,7 @@ func (s *settlement) close() func(ctx context.Context) error {
 
 // ending is how the intent ended, with the answer as it is to be kept.
 func (l *Leased) ending(ctx context.Context, e *leasedDelivery, class dedup.Class, reason string) store.Ending {
-	ending := store.Ending{Class: class, Reason: l.storedText(reason), Answer: l.kept(ctx, e.answer, e.claim.ID), AnswerKept: l.config.Answers.For}
+	ending := store.Ending{Class: class, Reason: l.storedText(e.delivery, reason), Answer: l.kept(ctx, e.answer, e.claim.ID), AnswerKept: l.config.Answers.For}
 	ending.Entity, ending.Version = e.claim.Entity, e.claim.Version
 	if class != dedup.ClassIndeterminate && e.finding.verb == ending.Verb() {
 		ending.Who, ending.Why = parked.Reconciler, e.finding.why

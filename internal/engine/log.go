@@ -74,6 +74,31 @@ func (d *delivery) causeOf(reason error, class dedup.Class) string {
 	return mask.Without(parked.Plainly(parked.Pattern(reason.Error(), class == dedup.ClassInvalidKey)), texts...)
 }
 
+// sources returns what an error of the delivery's handler may quote, or nil if that has not run.
+func (d *delivery) sources() []string {
+	switch {
+	case !d.ran:
+		return nil
+	case d.isCall():
+		return []string{d.key.ID, d.key.Scope}
+	}
+	return []string{d.key.ID, d.key.Scope, string(d.message.Payload)}
+}
+
+// quotingError is the error of a nack, with what its text may quote.
+type quotingError struct {
+	error
+	sources []string
+}
+
+func (e quotingError) Unwrap() error { return e.error }
+
+// CauseOf returns the error of a nack for a log: masked, and without the words of its message.
+func CauseOf(err error) string {
+	quoting, _ := errors.AsType[quotingError](err)
+	return mask.Without(mask.Pattern(err.Error()), quoting.sources...)
+}
+
 // claimInError is how a consumer begins the error of a delivery.
 var claimInError = regexp.MustCompile(`^consumer \S+: claim ([0-9a-f-]{36}):`)
 

@@ -125,7 +125,7 @@ func (l *Leased) settleFailure(ctx context.Context, e *leasedDelivery, o *owned,
 	case class == dedup.ClassInfrastructure:
 		event.Kind = EventUnavailable
 	}
-	release := store.Release{Repeatable: harmless, Counted: event.Class.Counted(), Reason: l.storedText(err.Error()) + e.cleared}
+	release := store.Release{Repeatable: harmless, Counted: event.Class.Counted(), Reason: l.storedText(e.delivery, err.Error()) + e.cleared}
 	if e.repeatsLost && dedup.HadNoEffect(err) && !seen.unsettled { // as a refund that has met its charge; a restore would hold it again
 		release.Repeatable, release.Reason = true, store.Repeated
 	}
@@ -148,7 +148,7 @@ func (l *Leased) bury(ctx context.Context, e *leasedDelivery, o *owned, event Ev
 	}
 	if settleErr := l.settle(ctx, o, ending, write); settleErr != nil {
 		event.Kind = EventUnavailable
-		_ = l.release(ctx, o, store.Release{Counted: true, Reason: l.storedText(err.Error())}) // else the lease runs out
+		_ = l.release(ctx, o, store.Release{Counted: true, Reason: l.storedText(e.delivery, err.Error())}) // else the lease runs out
 		return l.retryLater(ctx, e.delivery, event, errors.Join(err, settleErr))
 	}
 	failpoint.Hit(failpoint.Settled)
@@ -164,7 +164,7 @@ func (l *Leased) bury(ctx context.Context, e *leasedDelivery, o *owned, event Ev
 	event.Kind = EventDead
 	l.logDeadLetter(ctx, e.delivery, event, err)
 	if cause, ok := strings.CutPrefix(err.Error(), parked.Unbooked); ok {
-		facts := append([]any{"claim", e.claim.ID.String(), "cause", mask.Pattern(cause)}, l.roles.Next("dead", "causes")...)
+		facts := append([]any{"claim", e.claim.ID.String(), "cause", mask.Without(mask.Pattern(cause), e.sources()...)}, l.roles.Next("dead", "causes")...)
 		l.LogFault(ctx, slog.LevelError, "payment or other call went through, and is not booked", facts...)
 	}
 	return l.ack(ctx, e.delivery, ackDeadLetter, event)

@@ -175,16 +175,20 @@ func listLettersCommand() *cobra.Command {
 	})
 }
 
+// maskedReason also masks the words of the letter's payload, if that was read and a handler may have quoted it.
 func maskedReason(letter store.StoredLetter) string {
-	return parked.Masked(letter.Reason, letter.Class == dedup.ClassInvalidKey)
+	if letter.Class == dedup.ClassInvalidKey {
+		return parked.Masked(letter.Reason, true)
+	}
+	return parked.Masked(letter.Reason, false, string(letter.Payload))
 }
 
 // shownReason returns the text of an error: masked, unless the operator has asked for it by a flag that is audited.
-func shownReason(s *cli.Session, stored string, revealed bool) string {
+func shownReason(s *cli.Session, stored string, revealed bool, sources ...string) string {
 	if revealed {
 		return parked.Opened(s.Roles().Bounds().Encryption, stored)
 	}
-	return parked.Masked(stored, false)
+	return parked.Masked(stored, false, sources...)
 }
 
 // messageView is what a letter holds of its message.

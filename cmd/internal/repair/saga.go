@@ -130,7 +130,7 @@ func listSagasCommand() *cobra.Command {
 			view := viewOfSaga(one)
 			row := []any{view.Instance, view.Saga, view.Version, view.Status, view.at(), view.Attempts, view.CreatedAt, view.ChangedAt}
 			if reasons {
-				view.Reason = shownReason(s, one.Reason, false)
+				view.Reason = shownReason(s, one.Reason, false, string(one.Data))
 				row = append(row, view.Reason)
 			}
 			views, rows = append(views, view), append(rows, row)
@@ -251,7 +251,7 @@ func printSaga(s *cli.Session, choices saga.Choices, unknown error, log []store.
 		Choices []sagaChoice    `json:"choices"`
 		Data    json.RawMessage `json:"data,omitempty"`
 	}{sagaView: viewOfSaga(now), Done: []string{}, Log: []sagaEntry{}, Choices: []sagaChoice{}}
-	view.Reason = shownReason(s, now.Reason, data)
+	view.Reason = shownReason(s, now.Reason, data, string(now.Data))
 	for _, done := range now.Done {
 		if done.InDoubt {
 			done.Name += " (in doubt)"
@@ -260,7 +260,7 @@ func printSaga(s *cli.Session, choices saga.Choices, unknown error, log []store.
 	}
 	happened := cli.Table{{"AT", "EVENT", "STEP", "ATTEMPTS", "STATUS", "WHO", "WHY", "REASON"}}
 	for _, one := range log {
-		entry := sagaEntry{cli.Instant(one.At), one.Event, one.Step, one.Undoing, one.Attempts, string(one.Status), shownReason(s, one.Reason, data), one.Who, one.Why}
+		entry := sagaEntry{cli.Instant(one.At), one.Event, one.Step, one.Undoing, one.Attempts, string(one.Status), shownReason(s, one.Reason, data, string(now.Data)), one.Who, one.Why}
 		view.Log = append(view.Log, entry)
 		at := sagaState{Step: one.Step, Undoing: one.Undoing}.at()
 		happened = append(happened, []any{entry.At, entry.Event, at, entry.Attempts, entry.Status, entry.Who, entry.Why, entry.Reason})

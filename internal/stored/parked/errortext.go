@@ -33,12 +33,13 @@ var (
 )
 
 // Masked returns the first line of a text with its data masked, and the marks of its other lines. unread is as in [Pattern].
-func Masked(text string, unread bool) string {
+// sources are what the text may quote, such as its message's payload. Their words are masked too.
+func Masked(text string, unread bool, sources ...string) string {
 	if IsRestored(text) {
 		return text
 	}
 	own := ownStart.FindString(text)
-	masked := own + mask.Line(text[len(own):], unread)
+	masked := own + mask.Without(mask.Line(text[len(own):], unread), sources...)
 	for _, mark := range marks {
 		if strings.Contains(text, mark) && !strings.Contains(masked, mark) {
 			masked += "; " + mark
@@ -52,11 +53,11 @@ const mostSealed = 700
 
 // Sealed returns a text as it is stored. If keys encrypt, that is the masked text, and a line with the first 700 bytes as ciphertext.
 // If encrypting fails, only the masked text is kept.
-func Sealed(keys seal.AEAD, text string, unread bool) string {
+func Sealed(keys seal.AEAD, text string, unread bool, sources ...string) string {
 	if !seal.Encrypts(keys) || ciphertext.MatchString(text) && IsUnbooked(text) { // a parked record passes its stored reason on
 		return text
 	}
-	masked := Masked(text, unread)
+	masked := Masked(text, unread, sources...)
 	if masked == text {
 		return text
 	}

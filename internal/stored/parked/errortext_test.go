@@ -39,3 +39,14 @@ func TestSealed_HidesTheDataAndKeepsTheMarks(t *testing.T) {
 	require.LessOrEqual(t, len(long), store.MaxReasonBytes)
 	require.True(t, strings.HasPrefix(parked.Opened(keys, long), "word 1 word 1"))
 }
+
+func TestSealed_LeavesNoWordOfItsSourcesInClear(t *testing.T) {
+	t.Parallel()
+	keys, err := sealed.New()
+	require.NoError(t, err)
+	const text, payload = "customer Ann Smith is unknown", `{"customer": "Ann Smith"}`
+	require.Equal(t, "customer # # is unknown", parked.Masked(text, false, payload))
+	stored := parked.Sealed(keys, text, false, payload)
+	require.True(t, strings.HasPrefix(stored, "customer # # is unknown\n[sealed "), stored)
+	require.Equal(t, text, parked.Opened(keys, stored))
+}
