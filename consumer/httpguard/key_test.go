@@ -100,6 +100,16 @@ func TestMiddleware_AnotherHeaderCanHoldTheKey(t *testing.T) {
 	replayed(t, b.send(order("", other), b.charge), b.send(order("", other), b.charge))
 }
 
+func TestMiddleware_AKeyCountsOnEveryUnsafeMethod(t *testing.T) {
+	t.Parallel()
+	for _, method := range []string{http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete} {
+		b := setup(t, func(*httpguard.Config) {})
+		withMethod := func(r *http.Request) { r.Method = method }
+		replayed(t, b.send(order(key, withMethod), b.charge), b.send(order(key, withMethod), b.charge))
+		b.charged(1)
+	}
+}
+
 func TestMiddleware_OtherRequestsPass(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(config *httpguard.Config) { config.Optional = true })
