@@ -15,19 +15,20 @@ import (
 	"github.com/oncebox/oncebox/test/operations/monitoring"
 )
 
-// One Prometheus sees how four services run, and then how each breaks in ways of its own.
+// One Prometheus sees how five services run, and then how each breaks in ways of its own.
 func TestPrometheus_SeesWhatGoesWrong(t *testing.T) {
 	t.Parallel()
 	var cable *pgproxy.Proxy
 	s := services{
-		shop:   newService(t, scrapeEvery, nil),
-		sender: newService(t, scrapeEvery, nil),
-		narrow: newService(t, scrapeEvery, small(t, 1)),
-		lost:   newService(t, scrapeEvery, proxied(t, &cable)),
-		cable:  func() *pgproxy.Proxy { return cable },
+		shop:     newService(t, scrapeEvery, nil),
+		sender:   newService(t, scrapeEvery, nil),
+		narrow:   newService(t, scrapeEvery, small(t, 1)),
+		restored: newService(t, scrapeEvery, nil),
+		lost:     newService(t, scrapeEvery, proxied(t, &cable)),
+		cable:    func() *pgproxy.Proxy { return cable },
 	}
 	s.sender.beside = s.lost
-	w := watch(t, scrapeEvery, map[string]*service{"shop": s.shop, "sender": s.sender, "narrow": s.narrow, "lost": s.lost}, hasten)
+	w := watch(t, scrapeEvery, map[string]*service{"shop": s.shop, "sender": s.sender, "narrow": s.narrow, "restored": s.restored, "lost": s.lost}, hasten)
 	s.start()
 	w.finds(t, `count_over_time(oncebox:duplicates_blocked:rate5m[1m]) > 8`)
 	w.seesNothingWrong(t)

@@ -32,6 +32,8 @@ type services struct {
 	sender *service
 	// narrow has one connection, and a relay whose broker is away.
 	narrow *service
+	// restored has a database that seems to have gone back, which would hold the payments and jobs of another.
+	restored *service
 	// lost reaches its database through a cable.
 	lost  *service
 	cable func() *pgproxy.Proxy
@@ -47,6 +49,7 @@ func (s *services) start() {
 	s.lost.sweep()
 	s.sender.sweep()
 	s.narrow.sweep()
+	s.restored.sweep()
 	s.sender.relay(refusePoison)
 	orders := s.shop.consumer(s.shop.settings("orders"))
 	s.shop.often(often, func(ctx context.Context) { deliver(ctx, orders, news(), "{}", succeed) })
@@ -83,7 +86,7 @@ func (s *services) causes() map[string]func() {
 		"OnceboxSagaRunnerMissing":      shop.forsake,
 		"OnceboxEffectAfterUndoing":     shop.answerLate,
 		"OnceboxSagaAwaitsLetter":       shop.failACommand,
-		"OnceboxDatabaseGoneBack":       shop.goBack,
+		"OnceboxDatabaseGoneBack":       s.restored.goBack,
 		"OnceboxMessagesLost":           shop.loseMessages,
 		"OnceboxRetentionNear":          shop.nearRetention,
 		"OnceboxJobNotRunning":          shop.failAJob,
@@ -99,7 +102,7 @@ func (s *services) causes() map[string]func() {
 		"OnceboxWebhooksRefused":        s.sender.refuseWebhooks,
 		"OnceboxPoolExhausted":          s.narrow.crowd,
 		"OnceboxSilent": func() {
-			for _, one := range []*service{shop, s.sender, s.narrow, s.lost} {
+			for _, one := range []*service{shop, s.sender, s.narrow, s.restored, s.lost} {
 				one.close()
 			}
 		},
@@ -195,7 +198,6 @@ func (s *service) failACommand() {
 	require.NoError(s.t, s.store.Quarantine(s.t.Context(), store.DeadLetter{Consumer: till, Class: dedup.ClassPermanent, Reason: letter.Reason("no tax rate", command, letter.Paired)}))
 }
 
-// goBack gives a sign that is no proof, so that the job of a later cause still runs.
 func (s *service) goBack() {
 	_, _, err := servicestate.Record[servicestate.Restore](servicestate.NameRestore).Change(s.t.Context(), roles.Of(s.store), func(state *servicestate.Restore) error {
 		state.Sign, state.Noticed = "it is a copy, as from a dump", time.Now()
