@@ -22,7 +22,7 @@
 //
 // Sagas (10): [Sagas], for package saga, which needs Appender too.
 //
-// Flow (15), each role by itself, with its contract at its type: [Deferring], for consumer.Defer, and [Versioned], for
+// Flow (16), each role by itself, with its contract at its type: [Deferring], for consumer.Defer, and [Versioned], for
 // Config.Version, whose units answer through [Turns]; [Marking], for messages that kill their process; [Drops], for lanes;
 // [DeferralReader] and [Staleness], for the commands, the console, metrics and the doctor.
 //
