@@ -11,8 +11,8 @@ import (
 type holder interface {
 	// Hold parks the intent when its run ends, whatever the handler returns.
 	Hold(why error)
-	// ExplainsKnownKey reports whether an earlier try of the intent may have given the call's key to the provider.
-	ExplainsKnownKey(ctx context.Context, call Call) bool
+	// ExplainsKnownKey reports whether an earlier try of the intent may have caused an answer with that outcome.
+	ExplainsKnownKey(ctx context.Context, call Call, answered Outcome) bool
 }
 
 var (
@@ -25,7 +25,7 @@ var (
 // holdOnKnownKey returns the reply to record for a call whose key the provider knew.
 func (a *Attempt) holdOnKnownKey(ctx context.Context, said reply) reply {
 	consumer, holds := a.ledger.(holder)
-	if !holds || consumer.ExplainsKnownKey(ctx, a.call) {
+	if !holds || consumer.ExplainsKnownKey(ctx, a.call, said.outcome) {
 		return said
 	}
 	consumer.Hold(errKnownKey)
