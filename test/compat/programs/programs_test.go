@@ -15,5 +15,7 @@ func TestPrograms_Compile(t *testing.T) {
 
 func TestPrograms_PassTheTestsOfTheirRelease(t *testing.T) {
 	t.Parallel()
-	require.NoError(t, newMix(t, readPorts(t)).run(t), advice)
+	ported := newMix(t, readPorts(t))
+	require.NoError(t, ported.compile(t), advice) // or each test would compile the libraries for itself, within its time limit
+	require.NoError(t, ported.run(t), advice)
 }
