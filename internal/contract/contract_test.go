@@ -121,6 +121,11 @@ func TestCompare_HoldsANewTypeAgainstThoseThatAreGone(t *testing.T) {
 	require.ErrorContains(t, errors.Join(c.Compare(with("Locked", "main.Locked", "millis")).Refusals...), "acked as stale")
 	alike := c.Compare(with("Locked", "main.Locked", "seq"))
 	require.ErrorContains(t, errors.Join(alike.Refusals...), "If it was renamed")
+	require.NotContains(t, errors.Join(alike.Refusals...).Error(), "acked as stale", "its versions count alike")
+
+	unused := with("Locked", "main.Locked", "seq")
+	unused.HasRun = false
+	require.Empty(t, c.Compare(unused).Refusals, "the former type has no claims")
 }
 
 func TestEncode_KeepsItsFormatAndItsNewestDeployments(t *testing.T) {
