@@ -55,7 +55,7 @@ type Retrier struct {
 	busy   atomic.Int64
 	woken  chan struct{} // has a value when next was lowered
 
-	// counting keeps deliveries that run side by side from taking the same room. begun and ended count the calls of Defer that have got room.
+	// counting keeps deliveries that run side by side from taking the same room. begun and ended count the messages that have got room.
 	counting     sync.Mutex
 	begun, ended atomic.Int64
 
@@ -144,14 +144,30 @@ func (r *Retrier) DeferAll(ctx context.Context, messages []store.Deferred) (err 
 		}
 		return err
 	}
+	count := int64(len(messages))
+	if !r.takeRoomOfBatch(count) {
+		return ErrFull
+	}
+	defer r.ended.Add(count)
 	due, err := together.DeferAll(ctx, messages)
 	if err != nil {
-		return err
-	}
-	if r.count.Add(int64(len(messages))); due {
+		r.count.Add(-count)
+	} else if due {
 		r.lookIn(0)
 	}
-	return nil
+	return err
+}
+
+// takeRoomOfBatch is takeRoom for messages that get no share beyond the limit.
+func (r *Retrier) takeRoomOfBatch(count int64) bool {
+	r.counting.Lock()
+	defer r.counting.Unlock()
+	if int64(r.Room()) < count {
+		return false
+	}
+	r.count.Add(count)
+	r.begun.Add(count)
+	return true
 }
 
 // lookIn makes the next look come no later than after wait.

@@ -176,6 +176,30 @@ func TestRetrier_KeepsItsLimitWhileDeliveriesAndACountOverlap(t *testing.T) {
 	})
 }
 
+// slowBatches is a store whose batches take a second.
+type slowBatches struct{ store.BatchDeferring }
+
+func (s slowBatches) DeferAll(ctx context.Context, messages []store.Deferred) (bool, error) {
+	time.Sleep(time.Second)
+	return s.BatchDeferring.DeferAll(ctx, messages)
+}
+
+func TestRetrier_KeepsItsLimitWhileBatchesOverlap(t *testing.T) {
+	simulated(t, acks, func(b *bed) {
+		b.config.Store.BatchDeferring = slowBatches{b.config.Store.BatchDeferring}
+		var batches sync.WaitGroup
+		refusals := make([]error, 2)
+		for i, lane := range []string{"a", "b"} {
+			batches.Go(func() {
+				refusals[i] = b.DeferAll(b.t.Context(), []store.Deferred{message(lane + "1"), message(lane + "2")})
+			})
+		}
+		batches.Wait()
+		require.ElementsMatch(b.t, []error{nil, retrier.ErrFull}, refusals)
+		require.Equal(b.t, 1, b.Room())
+	})
+}
+
 func TestRetrier_KeepsRoomForOtherTenantsUntilTwiceItsLimit(t *testing.T) {
 	simulated(t, acks, func(b *bed) {
 		fill := func(tenant string, delay time.Duration) (count int) {
