@@ -41,6 +41,8 @@ func (s shop) writeSaga(st withSagas) {
 		found, err := shipping.Find(s.Context(), keyOf("parked"))
 		require.NoError(t, err)
 		require.Equal(t, store.SagaStuck, found.Status)
+		_, err = st.SagaRules(s.Context(), "shipping", 1) // the runner stores them beside its steps
+		require.NoError(t, err)
 	})
 	_, err = shipping.Start(s.Context(), keyOf("due"), parcel{})
 	require.NoError(s, err)
