@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -98,10 +99,15 @@ func (m mix) compile(t *testing.T) error {
 // notOfUsers are the release's tests that show no effect of a program, or that repeat the demo on other servers, which takes minutes.
 const notOfUsers = `^Test(Console_|Examples_TheDoctor|Demo_(Has|Links|Measures|BooksBalanceOn|BooksOfOnceboxBalanceOn))`
 
+// oneRun keeps runs apart. Some examples have fixed names for their tables, so one run's relay would publish another's events.
+var oneRun sync.Mutex
+
 // run runs the release's tests of its examples.
 func (m mix) run(t *testing.T) error {
 	t.Helper()
 	require.NotEmpty(t, os.Getenv("ONCEBOX_POSTGRES_DSN"), "run `make test/examples`, which starts the servers")
+	oneRun.Lock()
+	defer oneRun.Unlock()
 	said, err := m.runGo(t, "test", "-v", "-short", "-count=1", "-vet=off", "-p=2", "-parallel=4", "-skip", notOfUsers, "./examples/...")
 	if err != nil {
 		return err
