@@ -3,8 +3,8 @@ module github.com/oncebox/oncebox/cmd/redis
 go 1.27.0
 
 require (
-	github.com/oncebox/oncebox v0.0.0-20270105134456-4ad3bb74b57f
-	github.com/oncebox/oncebox/store/redis v0.0.0-20270105134456-4ad3bb74b57f
+	github.com/oncebox/oncebox v0.0.0-20270109125923-93ae2065c949
+	github.com/oncebox/oncebox/store/redis v0.0.0-20270109125923-93ae2065c949
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/spf13/cobra v1.10.2
 )
@@ -26,13 +26,13 @@ require (
 	github.com/nats-io/nkeys v0.4.17 // indirect
 	github.com/nats-io/nuid v1.0.1 // indirect
 	github.com/oklog/ulid v1.3.1 // indirect
-	github.com/pierrec/lz4/v4 v4.2.0 // indirect
+	github.com/pierrec/lz4/v4 v4.2.1 // indirect
 	github.com/pkg/errors v0.9.1 // indirect
 	github.com/rabbitmq/amqp091-go v1.17.0 // indirect
 	github.com/sony/gobreaker v1.0.0 // indirect
 	github.com/spf13/pflag v1.1.0 // indirect
 	github.com/tink-crypto/tink-go/v2 v2.9.0 // indirect
-	github.com/twmb/franz-go v1.22.5 // indirect
+	github.com/twmb/franz-go v1.22.6 // indirect
 	github.com/twmb/franz-go/pkg/kadm v1.20.1 // indirect
 	github.com/twmb/franz-go/pkg/kmsg v1.15.3 // indirect
 	go.opentelemetry.io/otel v1.48.0 // indirect

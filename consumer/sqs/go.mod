@@ -8,7 +8,7 @@ require (
 	github.com/aws/aws-sdk-go-v2 v1.52.0
 	github.com/aws/aws-sdk-go-v2/service/sqs v1.55.5
 	github.com/aws/smithy-go v1.34.0
-	github.com/oncebox/oncebox v0.0.0-20270105134456-4ad3bb74b57f
+	github.com/oncebox/oncebox v0.0.0-20270109125923-93ae2065c949
 	github.com/stretchr/testify v1.12.1
 	golang.org/x/sync v0.25.0
 )

@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.3
-	github.com/oncebox/oncebox v0.0.0-20270105134456-4ad3bb74b57f
+	github.com/oncebox/oncebox v0.0.0-20270109125923-93ae2065c949
 	github.com/stretchr/testify v1.12.1
 	go.mongodb.org/mongo-driver/v2 v2.11.0
 )

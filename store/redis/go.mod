@@ -3,7 +3,7 @@ module github.com/oncebox/oncebox/store/redis
 go 1.27.0
 
 require (
-	github.com/oncebox/oncebox v0.0.0-20270105134456-4ad3bb74b57f
+	github.com/oncebox/oncebox v0.0.0-20270109125923-93ae2065c949
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/stretchr/testify v1.12.1
 	golang.org/x/sync v0.25.0
