@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/restore"
 	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/text/mistake"
@@ -16,8 +15,10 @@ import (
 func (r *run) noticeRestore(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	if err := r.contracts.NoteServer(ctx); err != nil {
-		return mistake.Within("database", err)
+	if !r.onDemand { // nothing could check a server between the calls of a function
+		if err := r.contracts.MeetServer(ctx); err != nil {
+			return mistake.Within("database", err)
+		}
 	}
 	r.lookForSigns(ctx)
 	return nil
@@ -33,8 +34,7 @@ func (r *run) lookForSigns(ctx context.Context) {
 		err = servicestate.SuspectBackup(ctx, r.db.roles)
 	}
 	if state.Sign != "" {
-		r.config.Logger.ErrorContext(ctx, "the database seems to have gone back, and no restore was begun: payments, jobs, delayed messages and timeouts wait for an operator", "sign", state.Sign,
-			"next", "stop the services, and run "+repair.Mention(repair.BeginRestore{})+"; if nothing was lost, run "+repair.Mention(repair.EndRestore{}))
+		r.contracts.TellSign(ctx, state.Sign)
 	} else if err != nil {
 		r.config.Logger.DebugContext(ctx, "service can't look for signs of a restore", "error", err)
 	}

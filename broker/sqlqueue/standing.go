@@ -40,7 +40,7 @@ SELECT to_regclass($1::text)::oid::text, now(), (SELECT known FROM reached), (SE
          WHERE relation = to_regclass($1::text) AND mode = 'RowExclusiveLock'
            AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
        ),
-       pg_stat_get_tuples_deleted(to_regclass($1::text)) > 0, pg_relation_filenode(to_regclass($1::text)) <> to_regclass($1::text)::oid
+       pg_stat_get_tuples_deleted(to_regclass($1::text)), coalesce(nullif(pg_relation_filenode(to_regclass($1::text)), to_regclass($1::text)::oid)::bigint, 0)
 FROM ahead`
 
 // sight is the result of readStanding. Its pointers are nil for what is missing or hidden.
@@ -58,12 +58,12 @@ type sight struct {
 	keepsRead   bool       // a row that the group has read is still there
 	issued      *int64     // the last offset
 	isWritten   bool       // no row is unread, and an open transaction may have taken offsets
-	hasDeleted  bool
-	isRewritten bool // as by TRUNCATE
+	deleted     int64      // by the server's statistics, which lag, and begin anew after a crash
+	file        int64      // 0 unless the table was rewritten, as by TRUNCATE
 }
 
-// Standing takes one statement; see [horizon.Watched]. Its mark has the time of the look in At. For a rewind, Next has under 1 and 2
-// the transaction and the offset up to which the group has read without a gap.
+// Standing takes one statement; see [horizon.Watched]. Its mark has the time of the look in At, the count of deleted rows in Acks, and the
+// table's file in Last. For a rewind, Next has under 1 and 2 the transaction and the offset up to which the group has read without a gap.
 func (c *connection) Standing(ctx context.Context, group, topic string, last horizon.Mark) (found horizon.Standing, err error) {
 	s, err := c.look(ctx, group, topic)
 	if errors.Is(err, errMissing) {
@@ -75,6 +75,7 @@ func (c *connection) Standing(ctx context.Context, group, topic string, last hor
 		found.Unread = &s.unread
 	}
 	found.Mark.At, found.Mark.First, found.Mark.Unread = s.now, s.first, s.unread
+	found.Mark.Acks, found.Mark.Last = s.deleted, s.file
 	next := s.acked + 1
 	switch {
 	case s.unread > 0:
@@ -97,12 +98,20 @@ func (s sight) gapSince(last horizon.Mark, next int64) horizon.Gap {
 	switch {
 	case isAnother: // a dump keeps the rows
 		return horizon.Gap{Remade: hadRows && isNewer}
-	case s.first == 1 && last.Next[0] > 1 && isNewer && s.isRewritten: // TRUNCATE has restarted the offsets
+	case s.first == 1 && last.Next[0] > 1 && isNewer && s.file != 0: // TRUNCATE has restarted the offsets
 		return horizon.Gap{Remade: true}
-	case s.keepsRead, next <= from, !hadRows && !s.hasDeleted && !s.isRewritten, last.Topic == "" && s.acked == 0:
+	case s.keepsRead, next <= from, s.lacksOnlyRead(last), last.Topic == "" && s.acked == 0:
 		return horizon.Gap{}
 	}
 	return horizon.Gap{Count: next - from, Where: fmt.Sprintf("offsets %d to %d", from, next-1), Doubtful: !hadRows || last.Unread == 0 && !last.Starting}
+}
+
+// lacksOnlyRead reports whether nothing shows that an unread row was deleted since the last look. A rollback or a crash uses offsets up too.
+func (s sight) lacksOnlyRead(last horizon.Mark) bool {
+	hasReadAllSeen := last.Unread == 0 || s.acked+1-last.Next[0] >= last.Unread
+	deleted, read := s.deleted-last.Acks, max(s.acked+1-cmp.Or(last.First, last.Next[0]), 0)
+	isCounted := deleted != 0 || last.First == 0
+	return hasReadAllSeen && s.file == last.Last && (last.Swept || isCounted && deleted <= read)
 }
 
 func (c *connection) look(ctx context.Context, group, topic string) (s sight, err error) {
@@ -117,7 +126,7 @@ func (c *connection) look(ctx context.Context, group, topic string) (s sight, er
 	sql := strings.NewReplacer("{messages}", table, "{groups}", groups).Replace(readStanding)
 	err = c.config.Pool.QueryRow(ctx, sql, table, group).Scan(
 		&s.table, &s.now, &s.hasGroup, &s.acked, &s.progress,
-		&s.firstUnread, &s.oldest, &s.unread, &s.first, &s.firstAt, &s.keepsRead, &s.issued, &s.isWritten, &s.hasDeleted, &s.isRewritten)
+		&s.firstUnread, &s.oldest, &s.unread, &s.first, &s.firstAt, &s.keepsRead, &s.issued, &s.isWritten, &s.deleted, &s.file)
 	if err != nil {
 		c.groups.Delete(topic)
 	}

@@ -100,7 +100,9 @@ func (w *worker) messageAfter(ctx context.Context, record *kgo.Record, nacks int
 func (w *worker) settle(record *kgo.Record, became subscription.Outcome, away time.Duration) (goOn bool) {
 	switch {
 	case became == subscription.Nacked:
-		w.nacks, w.away = w.nacks+1, away
+		if w.nacks, w.away = w.nacks+1, away; !w.foreign.Load() {
+			w.marks.mark(record, false) // or the group would stay before the markers that lead up to the record
+		}
 		return false
 	case became != subscription.Acked || w.foreign.Load():
 		w.leaving = true

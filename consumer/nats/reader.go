@@ -127,6 +127,9 @@ func (r *reader) fault(connected uint64, text string, err error, fields watermil
 	}
 }
 
+// remadeWithin is how long another process may take to make a durable again, which is how it rewinds one that it can't reset.
+const remadeWithin = 2 * time.Second
+
 // ended reports whether err ends this reader, and sets again if a new reader must follow. It looks the durable up,
 // because the server announces a deletion only to open requests.
 func (r *reader) ended(ctx context.Context, err error) bool {
@@ -141,6 +144,9 @@ func (r *reader) ended(ctx context.Context, err error) bool {
 	stream, err := r.js.Stream(ctx, r.config.Stream)
 	if err == nil && stream.CachedInfo().Created.Equal(r.durable.streamMade) {
 		held, err := stream.Consumer(ctx, r.config.Durable)
+		if errors.Is(err, jetstream.ErrConsumerNotFound) && deadline.Sleep(ctx, remadeWithin) {
+			held, err = stream.Consumer(ctx, r.config.Durable)
+		}
 		if err != nil {
 			return errors.Is(err, jetstream.ErrConsumerNotFound)
 		}

@@ -50,6 +50,7 @@ type tenure struct {
 	// The reader's mutex guards the rest.
 	last, kept []int64 // the progress of reading, and the floor that was stored last
 	front      string  // the UUID of the highest row that was read
+	server     int64   // from which the first row was read
 	lost       bool    // the group is another reader's, or somewhere else
 }
 
@@ -187,7 +188,7 @@ func (r *laneReader) trip(ctx context.Context, t *tenure, room int) ([]inLane, e
 	var finished []*row
 	if floor != nil && !slices.Equal(*floor, t.kept) {
 		highest := streams.Front(t.last) // a server that has this row has given out all IDs before it
-		finished = []*row{{place: place{highest[0], highest[1]}, uuid: t.front, after: *floor}}
+		finished = []*row{{place: place{highest[0], highest[1]}, uuid: t.front, server: t.server, after: *floor}}
 	}
 	if renews := holds && now.Sub(r.leased) > r.config.Lease/3; t.lost || room == 0 && finished == nil && !renews {
 		return nil, nil
@@ -221,13 +222,14 @@ func (r *laneReader) trip(ctx context.Context, t *tenure, room int) ([]inLane, e
 	return t.read(s.start, taken), nil
 }
 
-// findStanding returns the group's front, and whether the reader may go on: no other holds the group, and the highest row
+// findStanding returns the group's front, and whether the reader may go on: the server is $7, no other holds the group, and the highest row
 // that it has read is there still, unless the group has passed it. After a failover that has lost that row, new rows may
 // come before it.
 const findStanding = `
 WITH reached AS MATERIALIZED (SELECT ` + streams.Progress + ` AS progress FROM {offsets} AS place WHERE consumer_group = $2::text)
 SELECT progress[cardinality(progress) - 1], progress[cardinality(progress)],
-  NOT EXISTS (SELECT FROM {reading} WHERE messages = $1::text AND consumer_group = $2::text AND reader <> $3::uuid AND until > now())
+  ` + serverStart + ` = $7::bigint
+  AND NOT EXISTS (SELECT FROM {reading} WHERE messages = $1::text AND consumer_group = $2::text AND reader <> $3::uuid AND until > now())
   AND (progress[cardinality(progress) - 1:] = ARRAY[$4::bigint, $5::bigint]
     OR EXISTS (SELECT FROM {messages} WHERE transaction_id = $4::bigint::text::xid8 AND "offset" = $5::bigint AND uuid::text = $6::text))
 FROM reached`
@@ -235,7 +237,7 @@ FROM reached`
 // askStanding finds out whether the tenure goes on. The position is still the old one if it was locked.
 func (r *laneReader) askStanding(trip *pgx.Batch, t *tenure, floor [2]int64, stands *bool) {
 	s, front := r.stream, streams.Front(t.last)
-	trip.Queue(r.standing, s.messages, s.group, s.reader, front[0], front[1], t.front).Query(func(found pgx.Rows) error {
+	trip.Queue(r.standing, s.messages, s.group, s.reader, front[0], front[1], t.front, t.server).Query(func(found pgx.Rows) error {
 		*stands = false // if the group was deleted
 		_, err := pgx.ForEachRow(found, []any{&s.moved[0], &s.moved[1], stands}, func() error {
 			*stands = *stands && (s.moved == floor || s.moved == s.saved)
@@ -248,7 +250,7 @@ func (r *laneReader) askStanding(trip *pgx.Batch, t *tenure, floor [2]int64, sta
 // read notes the rows of a trip, which follow the progress start.
 func (t *tenure) read(start []int64, taken []*row) []inLane {
 	if first := start; len(taken) > 0 && t.floor.CompareAndSwap(nil, &first) {
-		t.kept = first
+		t.kept, t.server = first, taken[0].server
 	}
 	all := make([]inLane, len(taken))
 	for i, one := range taken {

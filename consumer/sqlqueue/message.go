@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"slices"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -18,6 +19,7 @@ type row struct {
 	uuid              string
 	payload, metadata []byte
 	created           time.Time
+	server            int64   // see serverStart
 	after             []int64 // in a stream, the progress once it is acked; see package streams
 	again             bool    // it is in a queue's lease that has run out
 }
@@ -27,7 +29,19 @@ type place struct{ transaction, offset int64 }
 
 // fields returns the scan targets, in the column order of the statements.
 func (r *row) fields() []any {
-	return []any{&r.transaction, &r.offset, &r.uuid, &r.payload, &r.metadata, &r.created}
+	return []any{&r.transaction, &r.offset, &r.uuid, &r.payload, &r.metadata, &r.created, &r.server}
+}
+
+// serverStart identifies the server from which a row was read. Only that server may store its ack: another may have the row, and
+// lack what its handler has committed.
+const serverStart = `(extract(epoch FROM pg_postmaster_start_time()) * 1000)::bigint`
+
+// serverOf returns the server of all rows, or 0 if they have several.
+func serverOf(rows []*row) int64 {
+	if len(rows) == 0 || slices.ContainsFunc(rows, func(other *row) bool { return other.server != rows[0].server }) {
+		return 0
+	}
+	return rows[0].server
 }
 
 // delivery makes the message for one delivery.

@@ -38,10 +38,12 @@ func newQueue(named names, reader string, deletes bool) *queue {
 const (
 	markAcked = `
 UPDATE {messages} SET acked = TRUE
-WHERE "offset" = ANY (ARRAY(SELECT "offset" FROM {messages} WHERE "offset" = ANY ($1::bigint[]) AND NOT acked FOR UPDATE SKIP LOCKED))`
+WHERE "offset" = ANY (ARRAY(SELECT "offset" FROM {messages} WHERE "offset" = ANY ($1::bigint[]) AND NOT acked FOR UPDATE SKIP LOCKED))
+  AND ` + serverStart + ` = $2::bigint`
 	deleteAcked = `
 DELETE FROM {messages}
-WHERE "offset" = ANY (ARRAY(SELECT "offset" FROM {messages} WHERE "offset" = ANY ($1::bigint[]) AND NOT acked FOR UPDATE SKIP LOCKED))`
+WHERE "offset" = ANY (ARRAY(SELECT "offset" FROM {messages} WHERE "offset" = ANY ($1::bigint[]) AND NOT acked FOR UPDATE SKIP LOCKED))
+  AND ` + serverStart + ` = $2::bigint`
 )
 
 // parkNacked delays nacked messages by leasing each to a nonexistent reader until its delay is over.
@@ -53,7 +55,7 @@ FROM unnest($2::bigint[], $3::float8[]) AS away (nacked, seconds)`
 func (q *queue) settle(acked []*row, nacked []nacked) *pgx.Batch {
 	trip := streams.NewTrip(settings)
 	if len(acked) > 0 {
-		trip.Queue(q.ack, offsetsOf(acked))
+		trip.Queue(q.ack, offsetsOf(acked), serverOf(acked))
 	}
 	if len(nacked) > 0 {
 		offsets, delays := make([]int64, len(nacked)), make([]float64, len(nacked))
@@ -112,7 +114,7 @@ WITH fresh AS (
   HAVING count(*) > 0 OR cardinality($3::bigint[]) > 0
   ON CONFLICT (messages, consumer_group, reader) DO UPDATE SET until = excluded.until, taken = excluded.taken
 )
-SELECT 0, "offset", uuid, {payload}, metadata::text, created_at,
+SELECT 0, "offset", uuid, {payload}, metadata::text, created_at, ` + serverStart + `,
   "offset" IN (SELECT unnest(taken) FROM {reading} WHERE messages = $1::text AND until <= now())
 FROM fresh ORDER BY "offset"`
 

@@ -40,8 +40,8 @@ func newStream(named names, config Config, reader string) *stream {
 // subscriber moved it, which also locks it while running. With or without $2, it closes the gaps of transactions that have ended and
 // are read.
 //
-// A new front is stored only if this server has the row $4, $5 with the UUID $6. A server that has lost that row gives
-// its transaction's ID out again, so its own rows may lie before that front.
+// $2 is stored only on the server $7, and a new front only if that has the row $4, $5 with the UUID $6. A database that has lost that row
+// may give its transaction's ID out again, so its own rows may lie before that front.
 const saveProgress = `
 WITH stored AS MATERIALIZED (
   SELECT place.xmin AS writer, ` + streams.Progress + ` AS was FROM {offsets} AS place WHERE consumer_group = $1
@@ -54,7 +54,7 @@ WITH stored AS MATERIALIZED (
     ORDER BY at
   ) AS progress
   FROM stored, coalesce($2::bigint[], was) AS given
-  WHERE $2::bigint[] IS NULL OR was[cardinality(was) - 1:] = $3::bigint[] AND (
+  WHERE $2::bigint[] IS NULL OR was[cardinality(was) - 1:] = $3::bigint[] AND ` + serverStart + ` = $7::bigint AND (
     given[cardinality(given) - 1:] = $3::bigint[]
     OR (SELECT uuid::text FROM {messages} WHERE transaction_id = $4::bigint::text::xid8 AND "offset" = $5::bigint) = $6::text
   )
@@ -102,7 +102,7 @@ func (s *stream) settle(acked []*row, _ []nacked) *pgx.Batch {
 	trip := streams.NewTrip(impatient)
 	trip.Queue(s.check, s.group).QueryRow(s.refuseRestored) // the database may have been replaced since the last trip
 	trip.Queue(lock, s.lock)
-	trip.Queue(s.save, s.group, last.after, s.saved[:], last.transaction, last.offset, last.uuid).Exec(func(moved pgconn.CommandTag) error {
+	trip.Queue(s.save, s.group, last.after, s.saved[:], last.transaction, last.offset, last.uuid, serverOf(acked)).Exec(func(moved pgconn.CommandTag) error {
 		s.wrote = moved.RowsAffected() > 0
 		return nil
 	})
@@ -139,7 +139,7 @@ WITH reached AS (
   UPDATE {reading} SET taken = '{}'
   WHERE messages = $1::text AND consumer_group = $6 AND reader = $2 AND taken <> '{}' AND NOT $3 AND NOT EXISTS (SELECT FROM free)
 )
-SELECT fresh.transaction_id::text::bigint, fresh."offset", uuid, {payload}, metadata::text, created_at::timestamptz,
+SELECT fresh.transaction_id::text::bigint, fresh."offset", uuid, {payload}, metadata::text, created_at::timestamptz, ` + serverStart + `,
        progress, ARRAY(` + streams.Open + ` ORDER BY id)
 FROM fresh, reached
 WHERE EXISTS (SELECT FROM free)

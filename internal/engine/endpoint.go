@@ -105,8 +105,11 @@ func (n *Endpoint) Handle(ctx context.Context, in Request) (Result, Outcome) {
 				n.tell(ctx, x.delivery, x.event(EventFailed))
 			}
 		}()
+		sent := n.roles.Fence.Turn()
 		served := n.serve(ctx, x)
-		returned = true
+		if returned = true; x.stands && x.recorded && x.hasKey() {
+			n.noteCommit(sent, x.delivery, 1)
+		}
 		return served
 	})
 	if x.verdict == dedup.Proceed && !x.stands {

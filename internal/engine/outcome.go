@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+
+	"github.com/oncebox/oncebox/internal/headers"
 )
 
 // Outcome is how a delivery has ended: with a reason to ack its message, or with an error that nacks it. The zero value nacks.
@@ -73,6 +75,9 @@ var errNoOutcome = errors.New("the delivery has no outcome")
 
 // ack reports the last event of a delivery, and returns the outcome that acks its message.
 func (c *Core) ack(ctx context.Context, d *delivery, reason ackReason, event Event) Outcome {
+	if isLog := d.source == headers.NATS || d.source == headers.Kafka; !isLog && (reason == ackDeadLetter || reason == ackDeferred) {
+		c.roles.Fence.CommittedUnnamed() // no replay would bring the message back
+	}
 	c.tell(ctx, d, event)
 	return Outcome{reason: reason}
 }

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -28,7 +30,7 @@ func allStages() []stage {
 				return false, c.learnLevel(ctx, b.all...)
 			},
 		},
-		{ // The store has lost writes, and no operator has answered yet.
+		{ // The store may have lost writes, and has no verdict yet.
 			when:   beforeClaim,
 			leased: (*Leased).endIfGoneBack,
 		},
@@ -43,7 +45,7 @@ func allStages() []stage {
 			single: (*Transactional).endBraked,
 			leased: (*Leased).endIfBraked,
 		},
-		{ // An operator has paused the consumer.
+		{ // An operator has paused the consumer, or its subscription was cut off.
 			when:   afterClaim,
 			holds:  (*Transactional).isPaused,
 			single: (*Transactional).endPaused,
@@ -63,6 +65,10 @@ func allStages() []stage {
 			single: (*Transactional).declareLoss,
 			batch:  (*Transactional).redeliverSingly,
 			leased: (*Leased).declareLoss,
+		},
+		{ // The store has no verdict, which the stage before the claim has not seen.
+			when:   afterClaim,
+			leased: (*Leased).giveBackIfGoneBack,
 		},
 		{ // It is not the message's turn: earlier ones of its key are deferred, or a later version was applied.
 			when:   afterClaim,
@@ -202,17 +208,17 @@ var errPaused = fmt.Errorf("the consumer is paused: %w", errors.Join(ErrBusy, co
 // meetsPause reports whether a message has waited for its claim until its consumer was paused. All others wait with their subscriber.
 func (c *Core) meetsPause(d *delivery) bool { return !d.isCall() && c.service.Gate.StopsHandlers() }
 
-func (c *Transactional) isPaused(_ context.Context, b *batch, _ store.Batch) (bool, error) {
-	return c.meetsPause(b.all[0]), nil
+func (c *Transactional) isPaused(ctx context.Context, b *batch, _ store.Batch) (bool, error) {
+	return c.meetsPause(b.all[0]) || ctx.Err() != nil && errors.Is(context.Cause(ctx), feedback.ErrCutOff), nil
 }
 
 func (c *Transactional) endPaused(ctx context.Context, d *delivery) (_ Outcome, ended bool) {
-	return c.interrupted(ctx, d, errPaused), true
+	return c.interrupted(ctx, d, cmp.Or(ctx.Err(), errPaused)), true
 }
 
 func (l *Leased) giveBackIfStopped(ctx context.Context, e *leasedDelivery, o *owned) (_ Outcome, ended bool) {
 	if o != nil && (ctx.Err() != nil || l.meetsPause(e.delivery)) {
-		return l.giveBack(ctx, e, o), true
+		return l.giveBack(ctx, e, o, errPaused), true
 	}
 	return Outcome{}, false
 }

@@ -69,6 +69,6 @@ type Mark struct {
 	Others *int64 `json:"others,omitempty"`
 
 	// The caller sets these. Paused means that no handler has started since. Starting means that the caller has not subscribed yet, and
-	// Unclean that the last process to look has not stopped in order, unless it still runs.
-	Paused, Starting, Unclean bool `json:"-"`
+	// Unclean that the last process to look has not stopped in order, unless it still runs. Swept means that the service deletes what is read.
+	Paused, Starting, Unclean, Swept bool `json:"-"`
 }

@@ -52,7 +52,7 @@ func ForNeed(need triage.Need) NeedAdvice {
 		triage.FailoverLoss: {DryRun{EndRestore{}}, nil,
 			"Reconcile the held payments, and have clients and senders repeat their last requests. Then end the restore."},
 		triage.FailedOver: {doctor, nil,
-			"Nothing is lost if the replica was synchronous. Otherwise stop the services, and follow the procedure for a restore."},
+			"If no service runs, start one. Otherwise stop the services, and follow the procedure for a restore."},
 		triage.OpenRestore: {DryRun{EndRestore{}}, []Advice{{IfReplayed, EndRestore{}}},
 			"Replay the messages, and have the senders send again. Then end the restore."},
 		triage.PauseIgnored: {Inspect{View: ViewDeployments}, nil,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -149,7 +150,10 @@ type Replay struct {
 	Unread *int64
 }
 
-// Plan returns how far the replay has come, or [servicestate.ErrNoRestore].
+// ErrUnchecked means that a restore can't end yet.
+var ErrUnchecked = errors.New("a consumer has not checked its last messages")
+
+// Plan returns how far the replay has come. Its errors include [servicestate.ErrNoRestore] and [ErrUnchecked].
 func (EndRestore) Plan(ctx context.Context, st *roles.Store) (RestoreEnded, error) {
 	if err := cmp.Or(needRole(st.Clock), needRole(st.Contracts), needRole(st.StateReader), needRole(st.Watched)); err != nil {
 		return RestoreEnded{}, err
@@ -162,6 +166,8 @@ func (EndRestore) Plan(ctx context.Context, st *roles.Store) (RestoreEnded, erro
 		return RestoreEnded{}, err
 	case !restore.Open && restore.Sign == "":
 		return RestoreEnded{}, servicestate.ErrNoRestore
+	case len(restore.Check.Rereading) > 0:
+		return RestoreEnded{}, fmt.Errorf("%w: the database has a new server, so let the services of %q run first", ErrUnchecked, restore.Check.Rereading)
 	case !restore.Open:
 		return RestoreEnded{OnlySuspected: true}, nil
 	}
@@ -181,6 +187,11 @@ func (EndRestore) Plan(ctx context.Context, st *roles.Store) (RestoreEnded, erro
 	}
 	err = errors.Join(facts.FindStandings(ctx, st), facts.FindUnbooked(ctx, st))
 	ended.Replays, ended.Left = replaysIn(facts), facts.RestoreLeft()
+	if err == nil && len(ended.Left.Unchecked) > 0 {
+		err = fmt.Errorf("%w: %v, with %s", ErrUnchecked, ended.Left, Mention(BeginRestore{}))
+	} else if unrewound := restore.Unrewound(facts.Standings); err == nil && len(unrewound) > 0 {
+		err = fmt.Errorf("%w: start the services of %q, or retire those consumers", ErrUnchecked, unrewound)
+	}
 	return ended, err
 }
 

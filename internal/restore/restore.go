@@ -1,5 +1,3 @@
-// Package restore has what consumers, sagas and jobs share to be safe after a backup was restored: when an intent came
-// into being, up to when records may be missing, and keys that don't depend on what was lost.
 package restore
 
 import (

@@ -7,6 +7,7 @@ import (
 	"database/sql"
 
 	"github.com/oncebox/oncebox/internal/metered"
+	"github.com/oncebox/oncebox/internal/restore/fence"
 	"github.com/oncebox/oncebox/internal/rounds"
 	"github.com/oncebox/oncebox/internal/sagas/idle"
 	"github.com/oncebox/oncebox/store"
@@ -94,6 +95,7 @@ type Store struct {
 	Withholding  Withholding
 	Metered      metered.Store
 	Rounds       rounds.Holder
+	Fence        *fence.Fence
 
 	// NoTransactions means that the store embeds [store.NoTransactions]. A user's wrapper may hide that.
 	NoTransactions bool
@@ -181,6 +183,7 @@ func Of(st any) *Store {
 	s.Withholding, _ = st.(Withholding)
 	s.Metered, _ = st.(metered.Store)
 	s.Rounds, _ = st.(rounds.Holder)
+	s.Fence = fence.Of(st)
 	s.NoTransactions = s.Inbox != nil && !store.HasTransactions(s.Inbox)
 	return s
 }
@@ -200,7 +203,7 @@ func (s *Store) Narrow(view any) *Store {
 	narrow.Narrowed = true
 	narrow.Bounded, narrow.Isolating, narrow.NoTransactions = s.Bounded, s.Isolating, s.NoTransactions
 	narrow.Contracts, narrow.Lifecycle = s.Contracts, s.Lifecycle
-	narrow.Distrusting, narrow.Housed = s.Distrusting, s.Housed
+	narrow.Distrusting, narrow.Housed, narrow.Fence = s.Distrusting, s.Housed, s.Fence
 	narrow.Sagas = cmp.Or(narrow.Sagas, s.Sagas) // only a store with sagas can hold a restore open
 	return &narrow
 }

@@ -31,9 +31,6 @@ type Backup struct {
 	// For is the Until of the restore for which the places are to be used. It is zero while that is only suspected.
 	For    time.Time        `json:"for,omitzero"`
 	Places map[string]Place `json:"places,omitempty"`
-	// Timeline is set if the places are for a failover, which was noticed at For. Alive is the last sign of life before a failover.
-	Timeline string    `json:"timeline,omitempty"`
-	Alive    time.Time `json:"alive,omitzero"`
 }
 
 // Place is where a consumer stood.
@@ -45,9 +42,6 @@ type Place struct {
 	Rewound bool             `json:"rewound,omitempty"`
 	// Newest is the latest timestamp that the topic had when it was Rewound, or zero. A message with a later one has never run.
 	Newest time.Time `json:"newest,omitzero"`
-	// Acked has the offsets that its group had reached at a failover. Unchecked means that it could not go back then.
-	Acked     map[int32]int64 `json:"acked,omitempty"`
-	Unchecked bool            `json:"unchecked,omitempty"`
 	// Log means that its broker can be rewound.
 	Log bool `json:"log,omitempty"`
 	// FromOutset means that it had not read yet, so that it goes back to where it was to begin.
@@ -80,8 +74,11 @@ func LookAtBackup(ctx context.Context, st *roles.Store, taken time.Time) (Backup
 		noted.before(taken)
 		return noted, err
 	}
-	if found.Sure = state.Shows(ctx, st); !found.Sure && len(noted.Unchecked(found.At)) > 0 {
-		found.before(noted.Alive)
+	switch found.Sure = state.Shows(ctx, st); { // the services have run since
+	case state.Open && state.Lost:
+		found.before(state.From)
+	case state.Sign != "", state.Check.IsOpen():
+		found.before(state.Alive)
 	}
 	if found.before(taken); state.Open && noted.For.Equal(state.Until) {
 		found.continues(noted)
@@ -98,13 +95,7 @@ func (b *Backup) continues(earlier Backup) {
 
 func (b Backup) unfinished() map[string]Place {
 	places := maps.Clone(b.Places)
-	for name, one := range places {
-		if one.Unchecked = false; one.Rewound {
-			delete(places, name)
-		} else {
-			places[name] = one
-		}
-	}
+	maps.DeleteFunc(places, func(_ string, place Place) bool { return place.Rewound })
 	return places
 }
 

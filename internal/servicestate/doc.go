@@ -5,6 +5,7 @@
 //	name         file or package  says                              written by, and when                       read by                          size
 //	restore      restore.go       the last restore, or its sign     operators; a process that notices one      each feature, once a minute      < 1 KiB
 //	backup       backup.go        where consumers stood before it   the same; a process that has rewound       starts, operators                <= 128 KiB
+//	processes    processes.go     which processes run               each process, once a minute                the check of a new server        ~ 50 B each
 //	reconciled   reconciled.go    what exports have shown           oncebox reconcile                          operators, alerts                <= 256 KiB
 //	lifecycle    lifecycle.go     pauses and rebuilds               operators; the start of a rebuild          each process, when it changes    ~ 100 B a pause
 //	traffic      traffic.go       the counts of the last hour       a busy process, every 10 s                 the console                      <= 64 KiB

@@ -17,6 +17,7 @@ import (
 const (
 	NameRestore    = " restore"
 	NameBackup     = " backup"
+	NameProcesses  = " processes"
 	NameReconciled = " reconciled"
 	NameLifecycle  = " lifecycle"
 	NameOutbox     = " outbox"
@@ -34,6 +35,7 @@ const (
 var subjects = map[string]string{
 	NameRestore:    "the last restore",
 	NameBackup:     "where the consumers stood at the backup",
+	NameProcesses:  "which processes run",
 	NameReconciled: "what was reconciled",
 	NameLifecycle:  "which consumers are paused",
 	NameOutbox:     "the outbox's broker",

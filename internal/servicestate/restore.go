@@ -35,15 +35,23 @@ type Restore struct {
 	Noticed time.Time `json:"noticed,omitzero"`
 	// Proven is set with each Sign, since a process of v0.7.0 holds work only then.
 	Proven bool `json:"proven,omitempty"`
-	// Checking is until when consumers may still prove that a failover has lost writes, by the clock of a process.
+	// Check is zero unless the store has a new incarnation that has no verdict yet. A process of v0.7.0 holds work until Checking instead.
+	Check    Check     `json:"check,omitzero"`
 	Checking time.Time `json:"checking,omitzero"`
+	// Alive is the last sign of life before the latest check.
+	Alive time.Time `json:"alive,omitzero"`
+	// Covers is the incarnation on which the last restore was begun. Lost means that a process has begun it, on a proof.
+	Covers string `json:"covers,omitempty"`
+	Lost   bool   `json:"lost,omitempty"`
 }
 
 // Holds reports whether jobs, delayed messages and the clean-up must wait.
 func (s Restore) Holds() bool { return s.Open || s.IsSuspect() }
 
-// IsSuspect reports whether timeouts and retries must wait too, since they may have run in lost writes that no restore covers yet.
-func (s Restore) IsSuspect() bool { return s.Sign != "" || time.Now().Before(s.Checking) }
+// IsSuspect reports whether payments, timeouts and retries must wait too, since they may have run in lost writes that no restore covers yet.
+func (s Restore) IsSuspect() bool {
+	return s.Sign != "" || s.Check.IsOpen() || time.Now().Before(s.Checking)
+}
 
 // Doubts reports whether work that began at a time may have been done before the restore. A zero time is an unknown one.
 func (s Restore) Doubts(began time.Time) bool { return !began.IsZero() && began.Before(s.Until) }
@@ -107,27 +115,11 @@ func BeginRestore(ctx context.Context, st *roles.Store, from, until time.Time) e
 	return err
 }
 
-// CheckFailover holds what becomes due for a time, in which consumers read their last messages again.
-func CheckFailover(ctx context.Context, st *roles.Store, length time.Duration) error {
-	defer OutdateWatches()
-	_, _, err := restoreRecord.Change(ctx, st, func(s *Restore) error { s.Checking = time.Now().Add(length).UTC(); return nil })
-	return err
-}
-
-// BeginRestoreOnce is [BeginRestore] for a service. It reports false if a restore covers that time already.
-func BeginRestoreOnce(ctx context.Context, st *roles.Store, from, until time.Time) (begun bool, err error) {
-	_, _, err = restoreRecord.Change(ctx, st, func(s *Restore) error {
-		if begun = until.After(s.Until); begun {
-			s.Open, s.From, s.Until = true, from, until
-		}
-		return nil
-	})
-	return begun && err == nil, err
-}
-
 func (s *Restore) declare(ctx context.Context, st *roles.Store, until time.Time, open bool) {
 	s.vouch(ctx, st)
-	s.Open = s.Open || open
+	if open {
+		s.Open, s.Covers, s.Lost = true, s.Vouched().ID(), false
+	}
 	if until.After(s.Until) {
 		s.Until, s.From = until, time.Time{}
 	}

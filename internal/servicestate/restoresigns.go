@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"math"
-	"strconv"
 	"strings"
 	"time"
 
@@ -13,8 +11,8 @@ import (
 	"github.com/oncebox/oncebox/internal/roles"
 )
 
-// A service notices a restore that nobody has begun by the store's server, and by its broker. A failover that has lost nothing gives no sign:
-// its server was running at the last sign of life.
+// A service notices a restore that nobody has begun by the store's server, and by its broker. A failover gives none of these signs, since
+// its server was running at the last sign of life; see check.go.
 
 // HomeOf returns the result of [roles.Housed].Home, or "" if that is unknown.
 func HomeOf(ctx context.Context, st *roles.Store) string {
@@ -26,40 +24,25 @@ func HomeOf(ctx context.Context, st *roles.Store) string {
 	return ""
 }
 
-// home is a result of [roles.Housed].Home. Only Postgres has more than an ID, and v0.5.0 has stored only the first three.
-type home struct {
-	id, version, cluster, timeline string
-	started                        time.Time
-}
-
-func parseHome(text string) home {
-	fields := append(strings.Fields(text), "", "", "", "", "")
-	found := home{id: fields[0], version: fields[1], cluster: fields[2], timeline: fields[3]}
-	if seconds, err := strconv.ParseFloat(fields[4], 64); err == nil {
-		found.started = time.UnixMilli(int64(math.Round(seconds * 1000)))
-	}
-	return found
-}
-
 // longOutage is more than a server takes to start again, and less than a snapshot is old when it runs.
 const longOutage = 10 * time.Minute
 
 // signIn compares the store's home with the last that anybody has vouched for. It returns "" if that shows no restore.
 func (s Restore) signIn(ctx context.Context, st *roles.Store, now string) string {
-	was, is := parseHome(s.Home+" "+s.Server), parseHome(now)
+	was, is := s.Vouched(), ParseHome(now)
 	switch {
 	case was.id == "" || is.id == "":
 		return ""
 	case was.id != is.id, was.cluster != "" && was.version == is.version && was.cluster != is.cluster:
 		return "it is a copy, as from a dump"
-	case was.cluster != is.cluster, is.started.Equal(was.started):
+	case was.cluster != is.cluster, is.Started.Equal(was.Started):
 		return ""
 	}
 	switch last, stopped := lastLife(ctx, st); {
-	case last.IsZero(), !is.started.After(last):
+	case last.IsZero(), !is.Started.After(last):
 	case was.timeline != "" && was.timeline != is.timeline:
 		return "its server has started on a new timeline after the last sign of life, as for a restore to a point in time"
-	case !stopped && is.started.Sub(last) > longOutage:
+	case !stopped && is.Started.Sub(last) > longOutage:
 		return "its server has started long after the last sign of a running service, as from a snapshot"
 	}
 	return ""
@@ -88,7 +71,7 @@ func (s Restore) Shows(ctx context.Context, st *roles.Store) bool {
 // vouch records that an operator knows what has happened to the store.
 func (s *Restore) vouch(ctx context.Context, st *roles.Store) {
 	s.Sign, s.Noticed, s.Proven = "", time.Time{}, false
-	s.setHome(HomeOf(ctx, st))
+	s.endCheck(HomeOf(ctx, st))
 }
 
 // setHome splits a home as it is stored: Home has the three fields that v0.5.0 knew.
@@ -112,38 +95,10 @@ func NoticeRestore(ctx context.Context, st *roles.Store, now time.Time, ahead fu
 		}
 		if s.Sign = cmp.Or(s.signIn(ctx, st, home), ahead(s.Until)); s.Sign != "" {
 			s.Noticed, s.Proven = now, true
-		} else if home != "" {
+		} else if home != "" && !s.Check.IsOpen() {
 			s.setHome(home)
 		}
 		return nil
 	})
 	return state, UnlessUnprepared(err)
-}
-
-// HasTimeline reports whether a home would show a failover.
-func HasTimeline(home string) bool { return parseHome(home).timeline != "" }
-
-// NewTimeline returns that of a store which has failed over since anybody has vouched for it, or "". If no process has run meanwhile,
-// that may be the sign of a restore instead. Then it is left to the operator.
-func (s Restore) NewTimeline(ctx context.Context, st *roles.Store, running bool) string {
-	now := HomeOf(ctx, st)
-	was, is := parseHome(s.Home+" "+s.Server), parseHome(now)
-	if s.Sign != "" || !was.isIn(is) || was.timeline == "" || was.timeline == is.timeline || !running && s.signIn(ctx, st, now) != "" {
-		return ""
-	}
-	return is.timeline
-}
-
-// isIn reports whether both are the same tables, on the same server or its replica.
-func (h home) isIn(other home) bool { return h.id == other.id && h.cluster == other.cluster }
-
-// FollowHome is for a process that has seen its server restart or fail over, which is then no sign. It reports false if the store is another.
-func FollowHome(ctx context.Context, st *roles.Store, now string) (isSame bool, err error) {
-	_, _, err = restoreRecord.Change(ctx, st, func(s *Restore) error {
-		if isSame = parseHome(s.Home).isIn(parseHome(now)); isSame && s.Sign == "" {
-			s.setHome(now)
-		}
-		return nil
-	})
-	return isSame, UnlessUnprepared(err)
 }

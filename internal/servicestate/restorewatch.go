@@ -24,7 +24,7 @@ const (
 	readTimeout = 5 * time.Second
 )
 
-// RestoreWatch follows the state of one store. An operator begins a restore while no process runs, and a service that begins one calls [OutdateWatches].
+// RestoreWatch follows the state of one store. An operator begins a restore while no process runs, and a service that learns of a change tells the store's fence.
 // So it seldom reads again, unless the state holds work. The zero Watch is ready, and safe for concurrent use.
 type RestoreWatch struct {
 	known atomic.Pointer[reading]
@@ -40,15 +40,7 @@ type reading struct {
 	epoch int64
 }
 
-// epoch is shared by all watches, since the released constructors of their owners have no room for a common one.
-var epoch atomic.Int64
-
-// OutdateWatches makes each [RestoreWatch] of the process read again.
-func OutdateWatches() { epoch.Add(1) }
-
-func (r *reading) isStale() bool {
-	return r == nil || r.Holds() || r.epoch != epoch.Load() || time.Since(r.at) >= calmLasts
-}
+func (r *reading) isStale() bool { return r == nil || r.Holds() || time.Since(r.at) >= calmLasts }
 
 // Known returns the last state that was read, without I/O. It is zero before the first.
 func (w *RestoreWatch) Known() Restore {
@@ -64,6 +56,13 @@ func (w *RestoreWatch) Read(ctx context.Context, st *roles.Store) (Restore, erro
 	switch known := w.known.Load(); {
 	case known == nil:
 		w.mu.Lock()
+	case known.epoch != st.Fence.Epoch():
+		if w.load(ctx, st) != nil {
+			suspect := known.Restore
+			suspect.Checking = time.Now().Add(lasts)
+			return suspect, nil
+		}
+		return w.Known(), nil
 	case !known.isStale() || !w.mu.TryLock():
 		return known.Restore, nil
 	}
@@ -86,16 +85,23 @@ func (w *RestoreWatch) Renew(ctx context.Context, st *roles.Store) error {
 }
 
 func (w *RestoreWatch) refresh(ctx context.Context, st *roles.Store) {
+	if err := w.load(ctx, st); err == nil || ctx.Err() == nil { // another caller is not to get this one's cancellation
+		w.readAt, w.err = time.Now(), err
+	}
+}
+
+// load reads the state, and keeps it unless a reading that began later is known.
+func (w *RestoreWatch) load(ctx context.Context, st *roles.Store) (err error) {
 	asking, cancel := context.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, cancel)()
-	found, err := reading{at: time.Now(), epoch: epoch.Load()}, error(nil)
-	if found.Restore, err = LoadRestore(asking, st); err == nil {
-		w.known.Store(&found)
+	found := reading{at: time.Now(), epoch: st.Fence.Epoch()}
+	for found.Restore, err = LoadRestore(asking, st); err == nil; {
+		if known := w.known.Load(); known != nil && known.at.After(found.at) || w.known.CompareAndSwap(known, &found) {
+			break
+		}
 	}
-	if err == nil || ctx.Err() == nil { // another caller is not to get this one's cancellation
-		w.readAt, w.err = time.Now(), err
-	}
+	return err
 }
 
 // Held is Read for what only a store that [CanHoldRestore] does. It asks no other store.

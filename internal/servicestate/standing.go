@@ -54,6 +54,11 @@ type Standing struct {
 	// Remade means that the consumer has read an earlier topic of this name.
 	Remade bool         `json:"remade,omitempty"`
 	Mark   horizon.Mark `json:"mark,omitzero"`
+	// Incarnation is the [Incarnation.ID] of the store of which the position is true, or empty if that is unknown.
+	Incarnation string `json:"incarnation,omitempty"`
+	// Reread is zero unless the consumer is to read its last messages again, for a new incarnation. Unchecked is when it last could not.
+	Reread    Reread    `json:"reread,omitzero"`
+	Unchecked time.Time `json:"unchecked,omitzero"`
 	// Sagas says how sagas depend on the consumer, and Held which of their timeouts wait for it.
 	Sagas SagaLinks    `json:"sagas,omitzero"`
 	Held  HeldTimeouts `json:"held,omitzero"`
@@ -186,6 +191,9 @@ func (f *Standing) Enter(look Look) horizon.Gap {
 	}
 	f.At, f.Paused, f.Finished = look.At, look.Paused, time.Time{}
 	f.Unread, f.Members, f.Backlog, f.Filled, f.Risks, f.Mark = look.Unread, look.Members, look.Backlog, look.Filled, look.Risks, look.Mark
+	if len(f.Beyond(f.Reread.Acked)) == 0 {
+		f.Reread = Reread{}
+	}
 	switch {
 	case f.Unread == nil, look.Rough:
 	case f.IsIdle(), look.Oldest.After(look.At): // a producer's clock may be ahead

@@ -39,7 +39,6 @@ type Facts struct {
 	Blocked   int64
 	BlockedAt time.Time
 
-	backup  servicestate.Backup
 	traffic servicestate.Traffic
 	lapse   Lapse
 }

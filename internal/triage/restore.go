@@ -16,9 +16,6 @@ func (f *Facts) FindRestore(ctx context.Context, st *roles.Store) (err error) {
 	if servicestate.CanHoldRestore(st) {
 		f.Restore, err = servicestate.LoadRestore(ctx, st)
 	}
-	if err == nil && f.Restore.Server != "" {
-		f.backup, _, err = servicestate.BackupRecord.Read(ctx, st)
-	}
 	return err
 }
 
@@ -26,11 +23,13 @@ func (f Facts) ofRestore() (needs []Need) {
 	if f.Restore.Sign != "" {
 		needs = append(needs, GoneBack.state("database", f.Restore.Noticed, f.Restore.Sign+"; payments, jobs, delayed messages and timeouts wait for an operator"))
 	}
-	if f.backup.HasLost(f.Restore) {
-		needs = append(needs, FailoverLoss.state("database", f.backup.For))
+	if f.Restore.Open && f.Restore.Lost {
+		needs = append(needs, FailoverLoss.state("database", f.Restore.Until))
 	}
-	if names := f.backup.Unchecked(f.Whole.Now); len(names) > 0 {
-		needs = append(needs, FailedOver.state("database", f.backup.For, quoted(names)))
+	if names := f.Restore.Unchecked(f.Standings); len(names) > 0 {
+		needs = append(needs, FailedOver.state("database", f.Restore.Until, quoted(names)))
+	} else if check := f.Restore.Check; check.IsOverdue(f.Whole.Now) {
+		needs = append(needs, FailedOver.state("database", check.Noticed, "services that don't run"))
 	}
 	if f.Restore.Open {
 		open := OpenRestore.state("database", f.Restore.Until, f.Outbox.Delayed)
@@ -47,7 +46,7 @@ type RestoreLeft struct {
 	// Unwatched are the consumers of messages for which no service asks a broker, as in a loop. Nobody rewinds them, or sees their replay.
 	// Observing are those of them that skip no duplicate.
 	Unwatched, Observing []string
-	// Unchecked are those that have not read again what a failover has lost.
+	// Unchecked are those that could not read again what a failover has lost.
 	Unchecked []string
 	// FirstMinute is for how long new payments are still held.
 	FirstMinute time.Duration
@@ -60,7 +59,7 @@ type RestoreLeft struct {
 // RestoreLeft needs Whole, Reports, Restore, Standings and Unbooked.
 func (f Facts) RestoreLeft() (left RestoreLeft) {
 	left.Sign = f.Restore.Sign
-	left.Unchecked = f.backup.Unchecked(f.Whole.Now)
+	left.Unchecked = f.Restore.Unchecked(f.Standings)
 	left.FirstMinute = max(f.Restore.Until.Add(age.Skew).Sub(f.Whole.Now), 0)
 	for _, name := range slices.Sorted(maps.Keys(f.Standings)) {
 		switch fact := f.Standings[name]; {

@@ -105,10 +105,10 @@ var Rules = []Rule{{
 	Kind: GoneBack, says: "seems to have gone back, and no restore was begun: %s", Urgent: true,
 	Alert: goneBackAlert, Runbook: "restores",
 }, {
-	Kind: FailoverLoss, says: "a failover has lost writes, so a restore has begun by itself: acked messages are handled again, and their payments are held", Urgent: true,
+	Kind: FailoverLoss, says: "has lost writes, as by a failover, so a restore has begun by itself: acked messages are handled again, and their payments are held", Urgent: true,
 	Alert: goneBackAlert, Runbook: "restores",
 }, {
-	Kind: FailedOver, says: "has failed over, and %s can't check whether acked messages were lost",
+	Kind: FailedOver, says: "has a new server, and %s can't check whether acked messages were lost",
 	Alert: generalAlert, Runbook: "restores",
 }, {
 	Kind: OpenRestore, says: "a restore is under way: timeouts, jobs, earlier retries and delayed messages (%d) wait until the replay has caught up, and you end it", Urgent: true,

@@ -28,7 +28,7 @@ func (s *Store) BeginRecord(ctx context.Context, claim store.RecordClaim, over *
 		return u, nil, err
 	}
 	return s.beginRecord(ctx, claim, over, s, func(key *records.Holding) (answeringUnit, db.Session, error) {
-		u, err := s.openUnit(ctx, key.Messages(), claim.Isolation, queueAll(key.First()))
+		u, err := s.openUnit(ctx, key.Messages(), claim.Isolation, s.queueGuarded(key.First()))
 		if u == nil {
 			return nil, nil, err
 		}
@@ -37,8 +37,9 @@ func (s *Store) BeginRecord(ctx context.Context, claim store.RecordClaim, over *
 	})
 }
 
-func queueAll(calls []db.Call) func(*pgx.Batch) {
-	return func(batch *pgx.Batch) {
+func (s *Store) queueGuarded(calls []db.Call) func(*pgx.Conn, *pgx.Batch) {
+	return func(conn *pgx.Conn, batch *pgx.Batch) {
+		s.from.QueueGuard(conn, batch)
 		for _, one := range calls {
 			one.Queue(batch)
 		}
@@ -53,7 +54,9 @@ func (s *SQLStore) BeginRecord(ctx context.Context, claim store.RecordClaim, ove
 			return nil, nil, err
 		}
 		on := db.SQLSession{On: u.tx.Tx}
-		err = on.Run(ctx, key.First()...)
+		if err = u.passFence(ctx); err == nil {
+			err = on.Run(ctx, key.First()...)
+		}
 		u.met(err)
 		u.earlier, _ = u.lastError()
 		return u, on, err

@@ -124,6 +124,7 @@ func (b *batch) take(ctx context.Context, consumer int16, allNew bool) (free int
 	}
 	var trip pgx.Batch
 	trip.BeginTx(session.Begin(limited))
+	b.store.from.QueueGuard(conn, &trip)
 	if idle > 0 && !session.Suits(limited) {
 		trip.Queue(limitIdle, db.Limit(idle))
 	}

@@ -83,6 +83,7 @@ func (s *Store) claim(ctx context.Context, u *unit, claim store.Claim, consumer 
 	}
 	var batch pgx.Batch
 	batch.BeginTx(session.Begin(claim))
+	s.from.QueueGuard(conn, &batch)
 	var steps steps
 	if inOneStep {
 		steps = s.oneStep(claim, consumer, session)

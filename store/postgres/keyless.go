@@ -47,7 +47,7 @@ func (u *keylessUnit) beginNow(ctx context.Context, key *records.Holding) error 
 	if err != nil {
 		return err
 	}
-	if err = u.open(ctx, queueAll(key.First())); u.conn == nil {
+	if err = u.open(ctx, u.store.queueGuarded(key.First())); u.conn == nil {
 		leave()
 		return err
 	}

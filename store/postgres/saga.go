@@ -65,7 +65,7 @@ func (s *Store) openSaga(ctx context.Context, lock store.SagaLock, first db.Call
 	if lock.Seen != nil && !s.setbacks.Has(nameOfChange(lock, *lock.Seen)) {
 		return s.openLate(ctx, dedup.ClaimID{}, lock.IdleTimeout)
 	}
-	u, err := s.openUnit(ctx, dedup.ClaimID{}, sql.LevelDefault, first.Queue)
+	u, err := s.openUnit(ctx, dedup.ClaimID{}, sql.LevelDefault, s.queueGuarded([]db.Call{first}))
 	if u == nil {
 		return nil, err
 	}

@@ -140,7 +140,7 @@ func (s *Store) leaveRoom(ctx context.Context) (done func()) {
 func (s *Store) openerAt(level sql.IsolationLevel) opener {
 	return func(ctx context.Context, first db.Call, messages dedup.ClaimID) (changed, error) {
 		owned := false
-		u, err := s.openUnit(ctx, messages, level, func(batch *pgx.Batch) {
+		u, err := s.openUnit(ctx, messages, level, func(_ *pgx.Conn, batch *pgx.Batch) {
 			db.Call{SQL: first.SQL, Args: first.Args, Each: noteOwned(first, &owned), Searches: true}.Queue(batch)
 		})
 		if u == nil {
@@ -153,7 +153,7 @@ func (s *Store) openerAt(level sql.IsolationLevel) opener {
 
 // openUnit sends BEGIN and what first queues in one round trip. The unit is nil when there is no
 // connection; after any other error it is there to be rolled back.
-func (s *Store) openUnit(ctx context.Context, messages dedup.ClaimID, level sql.IsolationLevel, first func(batch *pgx.Batch)) (*unit, error) {
+func (s *Store) openUnit(ctx context.Context, messages dedup.ClaimID, level sql.IsolationLevel, first func(conn *pgx.Conn, batch *pgx.Batch)) (*unit, error) {
 	u := &unit{end: s.end, store: s, level: level}
 	u.prepare(messages)
 	err := u.open(ctx, first)
@@ -164,14 +164,14 @@ func (s *Store) openUnit(ctx context.Context, messages dedup.ClaimID, level sql.
 }
 
 // open is openUnit for a unit that is prepared.
-func (u *unit) open(ctx context.Context, first func(batch *pgx.Batch)) error {
+func (u *unit) open(ctx context.Context, first func(conn *pgx.Conn, batch *pgx.Batch)) error {
 	conn, err := u.store.from.Acquire(ctx)
 	if err != nil {
 		return err
 	}
 	batch := pgx.Batch{QueuedQueries: make([]*pgx.QueuedQuery, 0, usualTrip)}
 	batch.BeginTx(db.BeginAt(u.level))
-	first(&batch)
+	first(conn.Conn(), &batch)
 	results := conn.Conn().SendBatch(ctx, &batch)
 	u.conn = conn
 	u.attach(results.Tx())

@@ -57,7 +57,9 @@ func (s *SQLStore) BeginBatch(ctx context.Context, claims []store.Claim) (store.
 		return nil, nil, err
 	}
 	b := &sqlBatch{sqlUnit: u, claims: claims, holder: &holder{by: s.watchdog}, leave: sync.OnceFunc(leave)}
-	err = b.take(ctx, consumer.ID, held)
+	if err = b.passFence(ctx); err == nil {
+		err = b.take(ctx, consumer.ID, held)
+	}
 	if b.met(err); err != nil {
 		if _, one := errors.AsType[*store.ClaimError](err); !one {
 			err = db.Unavailable("claim", s.db.Explain(err))

@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/namespace"
+	"github.com/oncebox/oncebox/internal/restore/fence"
 	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/catalog"
@@ -202,7 +203,8 @@ func New(pool *pgxpool.Pool, config Config) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open store: %w", err)
 	}
-	from, connections := db.NewPgxSource(pool), pool.Config().MaxConns
+	by := fence.New(nil)
+	from, connections := db.NewPgxSource(pool, by), pool.Config().MaxConns
 	s := &Store{
 		pool:     pool,
 		from:     from,
@@ -212,7 +214,7 @@ func New(pool *pgxpool.Pool, config Config) (*Store, error) {
 		settlers: make(chan struct{}, connections-connections/4),
 	}
 	offer := namespace.Of(pool)
-	s.open(config, s.from, carriedOnPgx, namespace.Offer{Name: cmp.Or(config.Namespace, offer.Name), Tell: offer.Tell})
+	s.open(config, s.from, by, carriedOnPgx, namespace.Offer{Name: cmp.Or(config.Namespace, offer.Name), Tell: offer.Tell})
 	relay.SharesRounds(s, &s.relayPart)
 	sagas.SharesPoll(s, &s.sagaPart)
 	return s, nil

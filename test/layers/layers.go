@@ -72,7 +72,7 @@ var layers = []*layer{
 		name: "brokers", servers: allBrokers + " sqs", programs: forBrokers,
 		packages: `consumer/kafka consumer/amqp consumer/sqlqueue consumer/redis outbox/sink/...
 			test/e2e test/e2e/redrive test/service test/service/pb test/service/guards test/service/lifecycle
-			test/faults/crash test/faults/surroundings/... test/random/order/... test/operations/logs
+			test/faults/crash test/faults/surroundings/... test/random/order/... test/random/incarnations test/operations/logs
 			test/libraries/databases/existing/...`,
 		subjects: `broker/... consumer/kafka consumer/nats consumer/amqp consumer/sqlqueue consumer/redis consumer/internal/subscription
 			consumer/sqs outbox/sink/...`,
@@ -163,7 +163,7 @@ var writtenFor = map[string]map[string]string{
 	"outbox":                        {"test/random/order": "Test", "test/random/streams": "Test", "test/e2e": "TestOutbox_ TestRelay_ TestJetStream_ TestSinks_ TestKafkaSinks_ TestKafkaExactlyOnce_"},
 	"saga":                          {"test/faults/crash": "TestSaga_[^O]", "test/random/world": "TestWorld_", "test/random/histories/upgrades": "Test"},
 	"internal/sagas/...":            {"test/random/world": "Test", "test/service": "TestCommand_ TestCompensation_"},
-	ofRestores:                      {"test/random/world": "Test", "test/faults/surroundings": "TestSurroundings_ARestore", "test/service": "TestRestore_"},
+	ofRestores:                      {"test/random/world": "Test", "test/faults/surroundings": "TestSurroundings_ARestore", "test/service": "TestRestore_ TestFailover_", "test/random/incarnations": "Test"},
 	"console":                       {"test/operations/console": "Test", "cmd/oncebox": "TestConsole_"},
 	"metrics":                       {"test/operations/monitoring": "Test"},
 	"internal/triage":               {"test/operations/monitoring": "Test", "test/operations/session": "Test", "cmd/oncebox": "Test"},
@@ -213,7 +213,7 @@ var shortForms = map[string]string{
 	// These wait for a change of their own, of their subject, or of what they read. `make vet` compiles them.
 	"test/env": "", "test/kit/browser": "", "test/faults/cluster": "", "test/faults/surroundings": "", "test/operations/session": "",
 	"test/compat/layouts": "", "test/compat/programs": "", "test/compat/release": "",
-	"examples/dynamodb": "", "test/random/streams": "",
+	"examples/dynamodb": "", "test/random/streams": "", "test/random/incarnations": "",
 	"test/measure/bench": "", "test/measure/sinks": "", "test/measure/console": "", "test/measure/growth": "", "test/measure/sweep": "",
 	"test/measure/stores": "", "test/measure/peers/consume": "", "test/measure/peers/flow": "", "test/measure/peers/relay": "",
 	"test/measure/peers/saga": "",

@@ -23,6 +23,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/internal/stored/parked"
 	"github.com/oncebox/oncebox/internal/testing/embedpg"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
@@ -31,8 +32,6 @@ import (
 )
 
 var promotions = flag.Int("promotions", 2, "how often a synchronous replica is promoted")
-
-const readsAgain = "reads its last messages again"
 
 // replicated is a shop whose database has one address, which follows the primary. Its orders come from another database.
 type replicated struct {
@@ -124,6 +123,16 @@ func (r *replicated) promote(replica *embedpg.Server) {
 	r.primary.Store(replica)
 }
 
+// awaitVerdict waits until the check of the present primary is over.
+func (r *replicated) awaitVerdict(s *shop[pgx.Tx]) {
+	r.t.Helper()
+	st := roles.Of(s.Store())
+	r.until("the server has its verdict", func() bool {
+		state, err := servicestate.LoadRestore(r.t.Context(), st)
+		return err == nil && state.Vouched().ID() == servicestate.ParseHome(servicestate.HomeOf(r.t.Context(), st)).ID()
+	})
+}
+
 func (r *replicated) requireOnce() {
 	r.t.Helper()
 	billed := r.booked("billed")
@@ -173,7 +182,7 @@ func (r *replicated) hasFoundTheLoss(s *shop[pgx.Tx]) {
 		require.True(r.t, parked.IsRestored(one.Reason), one.Reason)
 	}
 	require.Contains(r.t, s.needs(), triage.FailoverLoss)
-	require.Equal(r.t, 1, strings.Count(r.log.String(), "the failover has lost writes"))
+	require.Equal(r.t, 1, strings.Count(r.log.String(), "the database has lost writes"))
 	_, err := repair.EndRestore{Order: asAnn}.Do(r.t.Context(), roles.Of(s.Store()))
 	require.NoError(r.t, err)
 	require.NotContains(r.t, s.needs(), triage.FailoverLoss)
@@ -209,7 +218,7 @@ func TestFailover_IsCheckedByAServiceThatStartsAfterIt(t *testing.T) {
 func TestFailover_ToASynchronousReplicaHoldsNothingAndNeedsNobody(t *testing.T) {
 	onLogs(t, func(t *testing.T, r *replicated) {
 		s, other := r.deploy(), r.deploy()
-		for i := range *promotions {
+		for range *promotions {
 			replica := r.follower()
 			r.exec(`ALTER SYSTEM SET synchronous_standby_names = '*'`)
 			r.exec(`SELECT pg_reload_conf()`)
@@ -219,7 +228,7 @@ func TestFailover_ToASynchronousReplicaHoldsNothingAndNeedsNobody(t *testing.T) 
 			r.primary.Load().Stop()
 			r.sell(10)
 			r.promote(replica)
-			r.until("both have checked", func() bool { return strings.Count(r.log.String(), readsAgain) == 2*(i+1) })
+			r.awaitVerdict(s)
 			r.sell(1)
 			r.awaitFinished(s)
 		}
@@ -233,40 +242,94 @@ func TestFailover_ToASynchronousReplicaHoldsNothingAndNeedsNobody(t *testing.T) 
 	})
 }
 
-func TestFailover_IsReportedWhereNobodyCanCheckIt(t *testing.T) {
-	r := replicate(t, tables())
-	s := r.deploy()
-	replica := r.follower()
-	require.NoError(t, r.primary.Load().CatchUp(t.Context(), replica))
-	r.promote(replica)
-	r.until("stuck names both", func() bool { return strings.Contains(s.needs()[triage.FailedOver], `" and "paying`) })
-	require.Len(t, s.needs(), 1)
-	require.NoError(t, s.stop())
-	require.NotContains(t, r.deploy().needs(), triage.GoneBack)
-}
-
-func TestFailover_DuringARestoreAsksToBeginAgainWhichReplaysWhatItHasLost(t *testing.T) {
+func TestFailover_WhoseProcessesFindTheirLastCommitsNeedsNobody(t *testing.T) {
 	r := replicate(t, brokers["NATS"](t))
 	s := r.deploy()
-	begin := func() {
-		require.NoError(t, s.stop())
-		_, err := repair.BeginRestore{Order: asAnn}.Do(t.Context(), roles.Of(s.Store()))
-		require.NoError(t, err)
-		s = r.deploy()
-	}
-	begin()
-	replica := r.lags(s)
-	s = r.deploy()
-	r.sell(20)
+	r.deploy()
+	replica := r.follower()
+	r.sell(5)
 	r.awaitFinished(s)
+	require.NoError(t, r.primary.Load().CatchUp(t.Context(), replica))
 	r.promote(replica)
-	r.until("the operator is told", func() bool {
-		return strings.Contains(s.needs()[triage.OpenRestore], "stop the services, and begin again")
-	})
-	begin()
+	r.sell(1)
 	r.awaitFinished(s)
 	r.requireOnce()
-	require.NotContains(t, s.needs(), triage.FailedOver)
+	require.Len(t, r.booked("paid"), r.sent)
+	require.Empty(t, s.needs())
+}
+
+func TestFailover_ToAnAsynchronousReplicaThatNoProcessHasSeenHoldsPayments(t *testing.T) {
+	r := replicate(t, brokers["NATS"](t))
+	r.promote(r.lags(r.deploy()))
+	s := r.deploy()
+	r.sell(1)
+	r.until("an operator is asked", func() bool { return strings.Contains(s.needs()[triage.GoneBack], "asynchronous replica") })
+	require.Len(t, r.booked("billed"), r.sent)
+	require.Len(t, r.booked("paid"), r.sent-1)
+	_, err := repair.EndRestore{Order: asAnn}.Do(t.Context(), roles.Of(s.Store()))
+	require.NoError(t, err)
+	r.until("it is paid", func() bool { return len(r.booked("paid")) == r.sent })
+	r.requireOnce()
+}
+
+func TestFailover_DuringARestoreIsCheckedLikeTheFirst(t *testing.T) {
+	onLogs(t, func(t *testing.T, r *replicated) {
+		s := r.deploy()
+		for range 2 {
+			replica := r.follower()
+			require.NoError(t, replica.CutOff(t.Context()))
+			r.sell(10)
+			r.awaitFinished(s)
+			r.promote(replica)
+			r.sell(1)
+			r.awaitFinished(s)
+		}
+		r.requireOnce()
+		require.Equal(t, 2, strings.Count(r.log.String(), "the database has lost writes"))
+	})
+}
+
+func TestFailover_ASnapshotUnderARunningServiceIsALoss(t *testing.T) {
+	onLogs(t, func(t *testing.T, r *replicated) {
+		s := r.deploy()
+		snapshot, err := r.primary.Load().Snapshot(t.Context(), embedpg.Config{})
+		require.NoError(t, err)
+		t.Cleanup(snapshot.Stop)
+		r.sell(20)
+		r.awaitFinished(s)
+		r.primary.Swap(snapshot).Stop()
+		r.sell(1)
+		r.hasFoundTheLoss(s)
+	})
+}
+
+func TestFailover_ItsRestoreCannotEndWhileAConsumerIsUnchecked(t *testing.T) {
+	r := replicate(t, brokers["NATS"](t))
+	shipping := func() *shop[pgx.Tx] {
+		s := open(r.bed, r.database(), r.config(r.on))
+		oncebox.Handle(s.Service, "shipping"+r.names, "orders"+r.names, func(ctx context.Context, tx pgx.Tx, o OrderPlaced) error { return write(ctx, tx, "shipped", o.OrderID) })
+		s.Configure(func(c *oncebox.Settings) { c.Beside = []string{"billing" + r.names, "paying" + r.names} })
+		s.start()
+		return s
+	}
+	s, other := r.deploy(), shipping()
+	replica := r.follower()
+	require.NoError(t, replica.CutOff(t.Context()))
+	r.sell(3)
+	r.awaitFinished(s)
+	r.until("all is shipped", func() bool { return len(r.booked("shipped")) == r.sent })
+	require.NoError(t, other.stop())
+	r.promote(replica)
+	r.awaitFinished(s)
+	end := func() error {
+		_, err := repair.EndRestore{Order: asAnn}.Do(t.Context(), roles.Of(s.Store()))
+		return err
+	}
+	require.ErrorIs(t, end(), repair.ErrUnchecked)
+	require.ErrorContains(t, end(), "shipping")
+	shipping()
+	r.until("all is shipped again", func() bool { return len(r.booked("shipped")) == r.sent })
+	require.NoError(t, end())
 }
 
 func TestFailover_HoldsARetryThatHasPaidInTheLostWrites(t *testing.T) {

@@ -127,9 +127,6 @@ func endRestoreCommand() *cobra.Command {
 		if len(ended.Unrewound) > 0 {
 			s.Note("%s did not replay yet. Start the services within three days: they still rewind, and you reconcile then", strings.Join(ended.Unrewound, ", "))
 		}
-		if len(ended.Left.Unchecked) > 0 {
-			s.Note("%v, with the time of the failover in --backup", ended.Left)
-		}
 		if ended.Left.Sign != "" {
 			s.Note("this has also declared that the database has not gone back again, although %s", ended.Left.Sign)
 		}
@@ -140,7 +137,7 @@ func endRestoreCommand() *cobra.Command {
 // nextInRestore returns the command for the next step, after a colon, or "".
 func nextInRestore(s *cli.Session, ended repair.RestoreEnded) string {
 	switch left := ended.Left; {
-	case left.Sign != "", len(left.Unchecked) > 0:
+	case left.Sign != "":
 		return ": " + s.Here(repair.Line(repair.BeginRestore{})) + ` --why "restored"`
 	case len(left.Replaying) > 0:
 		return ""

@@ -13,7 +13,8 @@ import (
 )
 
 // A process that can't use its store would keep its partitions, its pin or its queue from those that can. So its subscription stops,
-// and opens again when the store answers. If all processes have the fault, each stops once.
+// and opens again when the store answers. If all processes have the fault, each stops once. It also stops while its consumer
+// is checked for a new server.
 
 const (
 	// cutOffAfter is how long the store must fail. With the time to notice that, the work moves after about 15 s.
@@ -29,30 +30,34 @@ func (o *Output) unlessCutOff(first Run, open Open) Run {
 		return first
 	}
 	return func(ctx, stopping, patience context.Context) {
-		for run := first; run == nil || o.runUntilCutOff(ctx, stopping, patience, run); {
-			for stopping.Err() == nil && (!o.told.CanUseStore(stopping) || o.told.HasMoved != nil && o.told.HasMoved(stopping)) {
+		for run := first; o.runUntilCutOff(ctx, stopping, patience, run, open); run = nil {
+			for stopping.Err() == nil && !o.told.CanUseStore(stopping) {
 				deadline.Sleep(stopping, lookEvery)
-			}
-			if stopping.Err() != nil {
-				return
-			}
-			var err error
-			if run, err = open(stopping, o); err == nil {
-				o.told.Logger.InfoContext(ctx, "store can be used again, so this process reads again", "consumer", o.told.Consumer)
-			} else if run = nil; deadline.Sleep(stopping, lookEvery) {
-				o.faults.Log(ctx, o.told.Logger, slog.LevelError, "", "can't read again after an outage of the store; trying again", "consumer", o.told.Consumer, "error", err)
 			}
 		}
 	}
 }
 
-// runUntilCutOff reports false if the subscription has ended for another reason. It does not wait for handlers, which may hang on
-// a dead connection: their claims keep the next owner from doubling their work.
-func (o *Output) runUntilCutOff(ctx, stopping, patience context.Context, run Run) bool {
-	ctx, cutOff := context.WithCancelCause(ctx)
-	defer cutOff(nil)
+// runUntilCutOff opens the subscription if run is nil. It reports false if the subscription has ended for another reason. It does not
+// wait for handlers, which may hang on a dead connection: their claims keep the next owner from doubling their work.
+func (o *Output) runUntilCutOff(ctx, stopping, patience context.Context, run Run, open Open) bool {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	patience, giveUp := context.WithCancelCause(patience)
+	defer giveUp(nil)
 	reading, stop := context.WithCancel(stopping)
+	defer stop()
+	cutOff := func() { cancel(feedback.ErrCutOff); stop() }
+	leave := o.told.Admission.Enter(stopping, cutOff)
+	if leave == nil {
+		return false
+	}
+	defer leave()
+	if run == nil {
+		if run = o.reopen(reading, open); run == nil {
+			return stopping.Err() == nil
+		}
+	}
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		for o.gate != nil && reading.Err() == nil { // a paused consumer has no deliveries, and could not learn that it is resumed
@@ -62,20 +67,36 @@ func (o *Output) runUntilCutOff(ctx, stopping, patience context.Context, run Run
 		}
 	})
 	watching.Go(func() {
-		if !o.awaitCutOff(reading) {
-			return
+		if o.awaitCutOff(reading) {
+			o.told.Logger.WarnContext(ctx, "this process can't use the store, so it leaves its messages to other processes", "consumer", o.told.Consumer)
+			cutOff()
 		}
-		o.told.Logger.WarnContext(ctx, "this process can't use the store, so it leaves its messages to other processes", "consumer", o.told.Consumer)
-		stop()
-		cutOff(feedback.ErrCutOff)
-		deadline.Sleep(patience, lookEvery) // for the last acks
-		giveUp(feedback.ErrCutOff)
+		if errors.Is(context.Cause(ctx), feedback.ErrCutOff) {
+			deadline.Sleep(patience, lookEvery) // for the last acks
+			giveUp(feedback.ErrCutOff)
+		}
 	})
 	run(ctx, reading, patience)
 	stop()
 	giveUp(nil)
 	watching.Wait()
 	return errors.Is(context.Cause(ctx), feedback.ErrCutOff)
+}
+
+// reopen returns nil if the subscription can't be opened now.
+func (o *Output) reopen(ctx context.Context, open Open) Run {
+	if ctx.Err() != nil {
+		return nil
+	}
+	run, err := open(ctx, o)
+	if err == nil {
+		o.told.Logger.InfoContext(ctx, "store can be used again, so this process reads again", "consumer", o.told.Consumer)
+		return run
+	}
+	if deadline.Sleep(ctx, lookEvery) {
+		o.faults.Log(ctx, o.told.Logger, slog.LevelError, "", "can't read again after an outage of the store; trying again", "consumer", o.told.Consumer, "error", err)
+	}
+	return nil
 }
 
 // awaitCutOff asks the store only in a pause, and after a delivery was slow or nacked. It reports false if ctx has ended.

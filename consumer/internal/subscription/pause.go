@@ -14,12 +14,9 @@ import (
 // UnlessPaused returns an Open for a broker whose messages can't be kept through a long pause. Once a pause has lasted for hold, the
 // subscription stops as at a shutdown, except that running handlers get all their time. It opens again when the pause ends.
 func UnlessPaused(hold time.Duration, logger watermill.LoggerAdapter, open Open) Open {
-	return unlessClosed(func(o *Output) *feedback.Gate { return o.gate }, hold, NewLog(logger, nil), open)
-}
-
-func unlessClosed(gateOf func(*Output) *feedback.Gate, hold time.Duration, log *Log, open Open) Open {
+	log := NewLog(logger, nil)
 	return func(ctx context.Context, output *Output) (run Run, err error) {
-		gate := gateOf(output)
+		gate := output.gate
 		if !gate.IsClosed() {
 			if run, err = open(ctx, output); err != nil || gate == nil {
 				return run, err

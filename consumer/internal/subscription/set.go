@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer/internal/wiring"
@@ -59,9 +58,6 @@ func (s *Set) Start(ctx context.Context, open Open) (<-chan *message.Message, er
 			s.leave(output)
 		}
 	}()
-	if told.Rewinding != nil {
-		open = unlessClosed(func(*Output) *feedback.Gate { return told.Rewinding }, 0, NewLog(watermill.NewSlogLogger(told.Logger), nil), open)
-	}
 	opening, opened := context.WithCancel(stopping)
 	run, err := open(opening, output)
 	opened()

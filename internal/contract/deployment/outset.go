@@ -69,14 +69,14 @@ func (r *Deployment) Begin(ctx context.Context) error {
 	if err == nil {
 		err = r.rewindAll(ctx)
 	}
-	if err == nil && r.Broker.Runs && r.server.home.Load() != nil {
-		var all contracts
-		if all, _, err = r.readAt(ctx, r.Store, false); err == nil {
-			err = r.checkFailover(ctx, all)
-		}
+	if err == nil {
+		err = r.checkAtStart(ctx)
 	}
 	if err == nil {
 		r.beginLooking(ctx)
+	}
+	if err == nil && r.server.state.Check.IsOpen() {
+		_ = r.seekVerdict(ctx, r.Store) // WatchServer goes on with it
 	}
 	return err
 }

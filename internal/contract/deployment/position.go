@@ -59,6 +59,7 @@ const (
 	starting occasion = iota // it has not subscribed yet, so the broker still shows what was deleted meanwhile
 	running
 	forTimeout // of a saga
+	forCheck   // of a new incarnation
 	atGap      // its subscriber is about to pass deleted messages
 	stopped
 )
@@ -195,27 +196,31 @@ func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, 
 	if err != nil {
 		return err
 	}
+	on, recheck := c.checkedOn.Load(), c.Recheck.Load()
+	if on != nil { // a position that is stored on another incarnation could lie beyond lost claims
+		st = on.Pin(st)
+	} else if r.Store.Fence.Admitted() != nil {
+		return errUnchecked
+	}
 	r.positions.began.Do(func() { r.positions.process.Began = now })
 	look, process := servicestate.Look{At: now, Paused: c.Gate.IsClosed()}, r.positions.process
 	process.Beats = why == running && c == r.Consumers[0]
 	seen, isSame := all.of(c.Name).Seen(), fact.Topic == c.Terms.Topic && fact.Group == c.Terms.Group
 	switch {
 	case !isSame, why == starting && fact.IsOutdatedBy(seen):
-		fact = servicestate.Standing{Topic: c.Terms.Topic, Group: c.Terms.Group, Loss: fact.Loss, Sagas: fact.Sagas, Remade: fact.Remade && isSame}
+		fact = servicestate.Standing{Topic: c.Terms.Topic, Group: c.Terms.Group, Loss: fact.Loss, Sagas: fact.Sagas, Remade: fact.Remade && isSame, Unchecked: fact.Unchecked}
 		look.KeptUp = now.Sub(seen) < deployedWithin
 	case why == running && fact.Paused == look.Paused && !process.Beats && c.Intake == nil && fact.Serves(process, now):
 		facts[c.Name] = fact
 		return nil
 	}
 	fact.Mark.Paused, fact.Mark.Starting, fact.Mark.Unclean = fact.Paused && look.Paused, why == starting, why == starting && fact.IsCurrent(fact.At)
+	fact.Mark.Swept = r.SweepsStreams
 	if look.Standing, err = r.positions.broker.Standing(ctx, c.Terms.Group, c.Terms.Topic, fact.Mark); err != nil {
 		if why == running {
 			r.noteFailure(ctx, st, c, now)
 		}
 		return err
-	}
-	if why != starting && r.hasMoved(ctx, st) {
-		return errMoved
 	}
 	if why == starting && fact.At.IsZero() { // its group may be still to be placed
 		look.Unread = nil
@@ -228,6 +233,9 @@ func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, 
 			"topic", c.Terms.Topic, "deleted", unsure, "next", "compare your books with the producer's; a stream for this subject alone would show a loss")
 	}
 	gap := fact.Enter(look)
+	if on != nil {
+		fact.Incarnation = on.ID()
+	}
 	fact.SetReader(process, why != starting && why != stopped)
 	fact.Sagas = c.sagas(fact.Sagas, now)
 	err = servicestate.StandingOf(c.Name).Save(ctx, st, fact, revision)
@@ -237,6 +245,9 @@ func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, 
 	}
 	if err == nil {
 		facts[c.Name] = fact
+		if c.firstFact.CompareAndSwap(nil, &fact); recheck != nil && len(fact.Beyond(recheck.Acked)) == 0 {
+			c.Recheck.CompareAndSwap(recheck, nil)
+		}
 	}
 	return servicestate.UnlessUnprepared(err)
 }

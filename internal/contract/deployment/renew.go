@@ -1,6 +1,7 @@
 package deployment
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -43,8 +44,8 @@ func (r *Deployment) RenewOnce(ctx context.Context) {
 func (r *Deployment) SignOff(ctx context.Context) {
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), noticeWithin)
 	defer cancel()
-	if r.server.home.Load() != nil && len(r.Consumers) > 0 { // after its end, a new timeline would pass for a restore
-		_, _ = r.followServer(last, r.Apart, func(context.Context) {})
+	if r.server.on.ID() != "" { // only this process can look for its last commits
+		_ = r.followServer(last, cmp.Or(r.Apart, r.Store), func() {})
 	}
 	looked := r.look(last, r.Apart, stopped, reading{}, r.Consumers...)
 	r.amend(context.WithoutCancel(ctx), noticeWithin, func(ctx context.Context, all contracts, now time.Time) error {

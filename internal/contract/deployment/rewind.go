@@ -29,9 +29,8 @@ const (
 type replay struct {
 	from, until time.Time // zero for none
 	// isOpen also holds for a restore that an earlier release has begun.
-	// isCheck means that a failover was noticed at until instead.
-	isOpen, isCheck bool
-	isSure          bool // as in servicestate.Backup
+	isOpen bool
+	isSure bool // as in servicestate.Backup
 }
 
 func replayIn(all contracts) (found replay, err error) {
@@ -40,7 +39,7 @@ func replayIn(all contracts) (found replay, err error) {
 		return found, err
 	}
 	noted, _, err := servicestate.BackupRecord.Find(all.records)
-	if found.isOpen = state.Open; noted.For.Equal(state.Until) && noted.Timeline == "" {
+	if found.isOpen = state.Open; noted.For.Equal(state.Until) {
 		found.from, found.until, found.isSure = state.From, state.Until, noted.Sure
 	}
 	return found, err
@@ -108,7 +107,7 @@ func (r *Deployment) takePlace(ctx context.Context, c *Consumer, to replay, proc
 			return nil
 		}
 		if !isKnown || place.FromOutset || c.passesOutset(place) || place.Topic != "" && place.Topic != c.Terms.Topic {
-			place = servicestate.Place{Topic: c.Terms.Topic, To: c.startPoint(), By: place.By, Until: place.Until, Acked: place.Acked}
+			place = servicestate.Place{Topic: c.Terms.Topic, To: c.startPoint(), By: place.By, Until: place.Until}
 		}
 		if !place.Rewound && (place.By == process || now.After(place.Until)) {
 			place.By, place.Until = process, now.Add(rewindLease).UTC()
@@ -141,19 +140,12 @@ func (c *Consumer) startPoint() horizon.Position {
 func (r *Deployment) moveBack(ctx context.Context, log horizon.Log, c *Consumer, to replay, place servicestate.Place) error {
 	asking, cancel := context.WithTimeout(ctx, rewindLease*2/3)
 	defer cancel()
-	if to.isCheck {
-		if err := r.noteAcked(asking, log, c, to.until); err != nil {
-			return err
-		}
-	}
 	begins, err := log.Rewind(asking, c.Terms.Group, c.Terms.Topic, place.To)
 	switch {
-	case errors.Is(err, horizon.ErrNoLog) && !to.isCheck:
+	case errors.Is(err, horizon.ErrNoLog):
 		c.Logger.WarnContext(ctx, "consumer can't be rewound for the restore", "consumer", c.Name, "why", err.Error(), "next", "have its senders send again")
 	case err != nil:
 		return err
-	case to.isCheck:
-		c.Logger.InfoContext(ctx, "the database has failed over, so the consumer reads its last messages again", "consumer", c.Name)
 	default:
 		c.Logger.InfoContext(ctx, "consumer is rewound to where it stood at the backup", "consumer", c.Name)
 	}
@@ -165,7 +157,7 @@ func (r *Deployment) moveBack(ctx context.Context, log horizon.Log, c *Consumer,
 		begins = c.Position
 	}
 	return r.changePlace(asking, c, to.until, func(place *servicestate.Place) {
-		*place = servicestate.Place{Topic: c.Terms.Topic, To: begins, Rewound: true, Newest: newest.UTC(), Acked: place.Acked}
+		*place = servicestate.Place{Topic: c.Terms.Topic, To: begins, Rewound: true, Newest: newest.UTC()}
 	})
 }
 

@@ -79,7 +79,7 @@ func (r *Deployment) lookForTimeouts(ctx context.Context) {
 // false if the broker does not tell. It may wait a second for a look.
 func (r *Deployment) HasFinished(ctx context.Context, c *Consumer, wait handle.Wait) (finished, known bool) {
 	last := c.sighting()
-	if c.Rewinding.IsClosed() {
+	if c.Admission.IsRevoked() {
 		return false, true
 	}
 	if r.Broker.Log == nil && c.Intake == nil {

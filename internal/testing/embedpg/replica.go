@@ -23,7 +23,17 @@ func (s *Server) Replica(ctx context.Context, config Config) (*Server, error) {
 		return nil, errors.New("start replica: this process has not started its primary")
 	}
 	return startLocal(ctx, s.local.bin, config, func(ctx context.Context, c *cluster) error {
-		return s.order(ctx, "copy primary", func(conn *pgx.Conn) error { return s.backUp(ctx, conn, c) })
+		return errors.Join(s.order(ctx, "copy primary", func(conn *pgx.Conn) error { return s.backUp(ctx, conn, c) }), c.write("standby.signal", nil))
+	})
+}
+
+// Snapshot starts a server that writes, from a copy of what s holds now. It keeps the timeline of s, as a copy of a disk does.
+func (s *Server) Snapshot(ctx context.Context, config Config) (*Server, error) {
+	if s.local == nil {
+		return nil, errors.New("start snapshot: this process has not started its original")
+	}
+	return startLocal(ctx, s.local.bin, config, func(ctx context.Context, c *cluster) error {
+		return s.order(ctx, "copy original", func(conn *pgx.Conn) error { return s.backUp(ctx, conn, c) })
 	})
 }
 
@@ -41,7 +51,7 @@ func (s *Server) backUp(ctx context.Context, conn *pgx.Conn, to *cluster) error 
 		return err
 	}
 	settings, err := os.ReadFile(filepath.Join(to.data(), "postgresql.auto.conf"))
-	return errors.Join(err, to.copyFrom(s.local, "pg_wal"), to.write("backup_label", []byte(label)), to.write("standby.signal", nil),
+	return errors.Join(err, to.copyFrom(s.local, "pg_wal"), to.write("backup_label", []byte(label)),
 		to.write("postgresql.auto.conf", fmt.Appendf(settings, "primary_conninfo = '%s'\n", s.DSN)))
 }
 

@@ -367,6 +367,20 @@ func TestLoss_OnPostgresIsNoRowThatIsOpenOrRolledBack(t *testing.T) {
 	require.False(t, b.stands(0).Loss.Exists())
 }
 
+func TestLoss_OnPostgresIsNoRollbackWhileTheServiceIsStopped(t *testing.T) {
+	b := setup(t, onPostgres)
+	b.history(role{Name: billing}, 4).stop()
+	b.emptyTopic() // as the sweeper does
+	b.until("the server has counted the deleted rows", func() bool {
+		var deleted int
+		err := b.db.Pool.QueryRow(t.Context(), `SELECT pg_stat_get_tuples_deleted($1::regclass)`, "public.watermill_"+b.topic()).Scan(&deleted)
+		return err == nil && deleted == 4
+	})
+	b.exec(`BEGIN; INSERT INTO public.watermill_` + b.topic() + ` (uuid, payload, metadata, transaction_id) VALUES ('x', '{}', '{}', pg_current_xact_id()); ROLLBACK`)
+	b.start(role{Name: billing})
+	require.False(t, b.stands(0).Loss.Exists())
+}
+
 func TestLoss_OnPostgresIsReportedIfTheOffsetsBeginAgain(t *testing.T) {
 	b := setup(t, onPostgres)
 	b.history(role{Name: billing}, 4).stop()

@@ -8,17 +8,21 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/oncebox/oncebox/internal/restore/fence"
 	"github.com/oncebox/oncebox/store"
 )
 
 // PgxSource is a [Source] on a pool of pgx.
 type PgxSource struct {
-	pool *pgxpool.Pool
-	seen *timelines
+	pool  *pgxpool.Pool
+	seen  *timelines
+	fence *fence.Fence
 }
 
 // NewPgxSource returns a source that has seen no server yet.
-func NewPgxSource(pool *pgxpool.Pool) PgxSource { return PgxSource{pool, new(timelines)} }
+func NewPgxSource(pool *pgxpool.Pool, by *fence.Fence) PgxSource {
+	return PgxSource{pool, new(timelines), by}
+}
 
 // Hooked reports whether the pool may prepare a connection for its caller, as with a tenant's role.
 func (s PgxSource) Hooked() bool {
@@ -69,7 +73,7 @@ func (s PgxSource) Query(ctx context.Context, run func(Session) error) error {
 // Transaction commits if run returns nil; see [Source].
 func (s PgxSource) Transaction(ctx context.Context, run func(Session) error) error {
 	return s.acquireFunc(ctx, func(conn *pgxpool.Conn) error {
-		err := pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: beginAlongIndexes}, func(tx pgx.Tx) error {
+		err := pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: guarded(beginAlongIndexes, s.fence, conn.Conn())}, func(tx pgx.Tx) error {
 			return run(PgxSession{tx})
 		})
 		closeUseless(ctx, conn.Conn(), err)
@@ -78,10 +82,10 @@ func (s PgxSource) Transaction(ctx context.Context, run func(Session) error) err
 }
 
 // Useless reports whether a statement of the store has failed for a reason that a new connection may not have: the
-// server is a former primary, or a function has left the session with a tenant's role.
+// server is a former primary or is not checked, or a function has left the session with a tenant's role.
 func Useless(err error) bool {
 	state := SQLState(err)
-	return state == ReadOnlyTransaction || state == InsufficientPrivilege
+	return state == ReadOnlyTransaction || state == InsufficientPrivilege || isUnchecked(err)
 }
 
 // closeUseless closes conn if err shows that it is [Useless].
@@ -101,7 +105,11 @@ func (s PgxSource) pipelineOf(ctx context.Context, calls func() []Call) error {
 	return s.acquireFunc(ctx, func(pooled *pgxpool.Conn) error {
 		var batch pgx.Batch
 		batch.BeginTx(pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
-		queueOwn(&batch, calls())
+		all := calls()
+		if anyWrites(all) {
+			s.QueueGuard(pooled.Conn(), &batch)
+		}
+		queueOwn(&batch, all)
 		batch.Queue(`COMMIT`)
 		conn := pooled.Conn()
 		results := conn.SendBatch(ctx, &batch)

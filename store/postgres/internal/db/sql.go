@@ -9,11 +9,15 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/oncebox/oncebox/internal/restore/fence"
 	"github.com/oncebox/oncebox/store"
 )
 
 // SQLSource is a [Source] on database/sql.
-type SQLSource struct{ DB *sql.DB }
+type SQLSource struct {
+	DB    *sql.DB
+	Fence *fence.Fence
+}
 
 // Query runs statements outside of a transaction; see [Source].
 func (s SQLSource) Query(_ context.Context, run func(Session) error) error {
@@ -29,7 +33,7 @@ func (s SQLSource) Transaction(ctx context.Context, run func(Session) error) err
 //
 // Invariant: the connection goes back to the pool only if its transaction is known to have ended.
 func (s SQLSource) transaction(ctx context.Context, begin string, run func(Session) error) (err error) {
-	conn, err := s.begin(ctx, begin)
+	conn, err := s.begin(ctx, guarded(begin, s.Fence, nil))
 	if err != nil {
 		return err
 	}
@@ -99,6 +103,9 @@ func (s SQLSource) Pipeline(ctx context.Context, calls ...Call) error {
 	first := begin
 	if lackSettings(calls) {
 		first = beginAlongIndexes
+	}
+	if !anyWrites(calls) {
+		s.Fence = nil
 	}
 	return s.transaction(ctx, first, func(on Session) error { return Run(ctx, on, calls...) })
 }

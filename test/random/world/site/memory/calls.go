@@ -183,7 +183,7 @@ func (c *client) Forgotten(ctx context.Context, consumer store.Consumer) (time.T
 func (c *client) Home(ctx context.Context) (string, error) {
 	return ask(ctx, c.call, func() (string, error) {
 		own, err := c.store.Home(ctx)
-		return fmt.Sprint(own, " 15 cluster ", c.timeline.Load(), " 1 shop"), err
+		return fmt.Sprint(own, " 15 cluster ", c.timeline.Load(), " 1 shop synchronous"), err
 	})
 }
 

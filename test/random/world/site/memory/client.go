@@ -7,9 +7,11 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/memlog"
+	"github.com/oncebox/oncebox/internal/restore/fence"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 )
@@ -23,6 +25,7 @@ var (
 // client is a store as one process sees it. Each method that would need a server goes through send. Watches don't, so an outage
 // shows only at the next call.
 type client struct {
+	fence.Handle
 	namespace string        // of the records that it takes
 	store     *memory.Store // not embedded, so that no method can bypass the client
 	log       *memlog.Client
@@ -135,4 +138,13 @@ func (c *client) breakAll() {
 	for one := range open {
 		one.breakOff()
 	}
+}
+
+// checkedServer is a [fence.Server] that has every commit, since a site loses writes only while it has no link.
+type checkedServer struct{ of *client }
+
+func (checkedServer) Has(context.Context, time.Time, fence.Commit) (bool, error) { return true, nil }
+
+func (s checkedServer) SaveOn(ctx context.Context, _ time.Time, contract store.Contract) error {
+	return s.of.SaveContract(ctx, contract)
 }

@@ -1,0 +1,65 @@
+package fence_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/restore/fence"
+)
+
+// serverWith has the claims whose IDs begin with these bytes.
+type serverWith struct {
+	fence.Server
+	claims []byte
+}
+
+func (s serverWith) Has(_ context.Context, _ time.Time, commit fence.Commit) (bool, error) {
+	return slices.Contains(s.claims, commit.Claim[0]), nil
+}
+
+func TestFence_LooksForEachCommitThatMayBeTheLastInTheLog(t *testing.T) {
+	t.Parallel()
+	commit := func(claim byte, kept time.Duration) fence.Commit {
+		return fence.Commit{Claim: dedup.ClaimID{claim}, Kept: time.Now().Add(kept)}
+	}
+	for name, c := range map[string]struct {
+		has   []byte
+		lacks bool
+	}{
+		"both that overlap are there":        {[]byte{2, 3}, false},
+		"the one that returned first is not": {[]byte{1, 3}, true},
+		"the one that returned last is not":  {[]byte{1, 2}, true},
+	} {
+		f := fence.New(serverWith{claims: c.has})
+		f.Admit(time.Now())
+		f.Committed(f.Turn(), commit(1, time.Hour))
+		together := f.Turn()
+		f.Committed(together, commit(2, time.Hour))
+		f.Committed(together, commit(3, time.Hour))
+		f.Committed(together, commit(4, -time.Second)) // it may be swept
+		lacks, err := f.LacksCommit(t.Context(), time.Now())
+		require.NoError(t, err)
+		require.Equal(t, c.lacks, lacks, name)
+
+		f.Forget()
+		lacks, _ = f.LacksCommit(t.Context(), time.Now())
+		require.False(t, lacks, name)
+	}
+}
+
+func TestFence_IsUnsureUntilANamedCommitFollowsAnUnnamedOne(t *testing.T) {
+	t.Parallel()
+	f := fence.New(nil)
+	f.Admit(time.Now())
+	overlapping := f.Turn()
+	f.CommittedUnnamed()
+	f.Committed(overlapping, fence.Commit{})
+	require.True(t, f.IsUnsure())
+	f.Committed(f.Turn(), fence.Commit{})
+	require.False(t, f.IsUnsure())
+}
