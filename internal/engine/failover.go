@@ -12,7 +12,7 @@ import (
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/headers"
-	"github.com/oncebox/oncebox/internal/restore/fence"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 )
@@ -61,7 +61,7 @@ func (l *Leased) giveBackIfGoneBack(ctx context.Context, e *leasedDelivery, o *o
 	return l.giveBack(ctx, e, o, errors.Join(errGoneBack, context.Canceled)), true
 }
 
-// noteCommit lets the process look for a delivery's row on the next incarnation. sent is from [fence.Fence.Turn], and lockVersion is 0 for a claim.
+// noteCommit lets the process look for a delivery's row on the next incarnation. sent is from [roles.Fence.Turn], and lockVersion is 0 for a claim.
 func (c *Core) noteCommit(sent int64, d *delivery, lockVersion int64) {
 	if c.roles.Fence.Admitted() == nil || c.identity.Shadow {
 		return
@@ -70,7 +70,7 @@ func (c *Core) noteCommit(sent int64, d *delivery, lockVersion int64) {
 	if at := d.claim.At; !at.IsZero() && at.Before(since) {
 		since = at
 	}
-	c.roles.Fence.Committed(sent, fence.Commit{Claim: d.claim.ID, At: d.claim.At, LockVersion: lockVersion, Kept: since.Add(c.config.Retention)})
+	c.roles.Fence.Committed(sent, roles.Commit{Claim: d.claim.ID, At: d.claim.At, LockVersion: lockVersion, Kept: since.Add(c.config.Retention)})
 }
 
 // recheckOf returns the check by which a delivery proves a loss that its consumer has not declared yet, or nil. Its claim must be new.

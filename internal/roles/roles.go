@@ -7,7 +7,6 @@ import (
 	"database/sql"
 
 	"github.com/oncebox/oncebox/internal/metered"
-	"github.com/oncebox/oncebox/internal/restore/fence"
 	"github.com/oncebox/oncebox/internal/rounds"
 	"github.com/oncebox/oncebox/internal/sagas/idle"
 	"github.com/oncebox/oncebox/store"
@@ -95,7 +94,7 @@ type Store struct {
 	Withholding  Withholding
 	Metered      metered.Store
 	Rounds       rounds.Holder
-	Fence        *fence.Fence
+	Fence        *Fence
 
 	// NoTransactions means that the store embeds [store.NoTransactions]. A user's wrapper may hide that.
 	NoTransactions bool
@@ -183,7 +182,9 @@ func Of(st any) *Store {
 	s.Withholding, _ = st.(Withholding)
 	s.Metered, _ = st.(metered.Store)
 	s.Rounds, _ = st.(rounds.Holder)
-	s.Fence = fence.Of(st)
+	if holder, is := st.(interface{ fenceOfStore() *Fence }); is {
+		s.Fence = holder.fenceOfStore()
+	}
 	s.NoTransactions = s.Inbox != nil && !store.HasTransactions(s.Inbox)
 	return s
 }

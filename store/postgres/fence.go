@@ -6,16 +6,16 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/oncebox/oncebox/internal/restore/fence"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/admin"
 	"github.com/oncebox/oncebox/store/postgres/internal/db"
 )
 
 // fenceHandle is an alias, so that embedding it adds no exported field.
-type fenceHandle = fence.Handle
+type fenceHandle = roles.FenceHandle
 
-// checkedServer is the [fence.Server] of a store.
+// checkedServer is the [roles.FencedServer] of a store.
 type checkedServer struct{ *ledger }
 
 const (
@@ -24,7 +24,7 @@ const (
 	wasForgotten = `SELECT FROM oncebox.claim_audit WHERE claim_id = $1 AND verb = '` + store.VerbForget + `'`
 )
 
-func (s checkedServer) Has(ctx context.Context, started time.Time, commit fence.Commit) (has bool, err error) {
+func (s checkedServer) Has(ctx context.Context, started time.Time, commit roles.Commit) (has bool, err error) {
 	read := s.heldStep(store.Claim{ID: commit.Claim, At: commit.At})
 	if commit.LockVersion > 0 {
 		read = step{s.db.In(hasLockVersion), []any{db.UUIDOf(commit.Claim), commit.LockVersion}}

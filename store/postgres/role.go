@@ -109,8 +109,8 @@ func (t *managedTx) asStore(ctx context.Context, run func() error) error {
 	return err
 }
 
-// roles is what a store knows of the roles that handlers take.
-type roles struct {
+// takenRoles is what a store knows of the roles that handlers take.
+type takenRoles struct {
 	// unseen is the number of further pgx units that save the role unconditionally, since a function may change it.
 	unseen atomic.Int32
 
@@ -120,7 +120,7 @@ type roles struct {
 }
 
 // met updates unseen from the outcome of a pgx unit, to catch role changes that no statement revealed.
-func (r *roles) met(err error, in *shared) {
+func (r *takenRoles) met(err error, in *shared) {
 	switch left := r.unseen.Load(); {
 	case db.SQLState(err) == db.InsufficientPrivilege, in.roles.denied, err == nil && in.roles.watched && in.roles.taken:
 		r.unseen.Store(enoughAlike)
@@ -140,10 +140,10 @@ var (
 )
 
 // trusted reports whether handlers change no role, as far as is known.
-func (r *roles) trusted() bool { return r.alike.Load() >= enoughAlike }
+func (r *takenRoles) trusted() bool { return r.alike.Load() >= enoughAlike }
 
 // asStore runs what writes to the store's tables in a handler's transaction.
-func (r *roles) asStore(ctx context.Context, on *handlerTx, run func() error) error {
+func (r *takenRoles) asStore(ctx context.Context, on *handlerTx, run func() error) error {
 	if r == nil {
 		return run()
 	}
@@ -173,7 +173,7 @@ func (r *roles) asStore(ctx context.Context, on *handlerTx, run func() error) er
 
 // keptAfter runs a statement without arguments, and reports in the same round trip whether the transaction is known to
 // have the store's own role.
-func (r *roles) keptAfter(ctx context.Context, on db.SQLQuerier, statement string) (bool, error) {
+func (r *takenRoles) keptAfter(ctx context.Context, on db.SQLQuerier, statement string) (bool, error) {
 	if own := r.own.Load(); own != nil {
 		statement += `; SELECT WHERE NOT ` + current.differs(identity{literal(own.user), literal(own.role)})
 	}
@@ -191,7 +191,7 @@ func literal(name string) string {
 }
 
 // leave gives the session its own role back when the transaction ends. It fails in an aborted transaction.
-func (r *roles) leave(ctx context.Context, on db.SQLQuerier) error {
+func (r *takenRoles) leave(ctx context.Context, on db.SQLQuerier) error {
 	var found identity
 	if err := on.QueryRowContext(ctx, readRole).Scan(&found.user, &found.role); err != nil {
 		return err

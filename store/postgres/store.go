@@ -14,7 +14,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/namespace"
-	"github.com/oncebox/oncebox/internal/restore/fence"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/seal"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres/internal/catalog"
@@ -203,7 +203,7 @@ func New(pool *pgxpool.Pool, config Config) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open store: %w", err)
 	}
-	by := fence.New(nil)
+	by := roles.NewFence(nil)
 	from, connections := db.NewPgxSource(pool, by), pool.Config().MaxConns
 	s := &Store{
 		pool:     pool,

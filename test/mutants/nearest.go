@@ -28,6 +28,8 @@ var subjects = map[string][]suite{
 	"dedup/provider":           append([]suite{{"saga", "Test"}}, ofConsumers...),
 	"saga":                     {{"test/service", "Test"}},
 	"internal/contract":        {{".", "TestRun_Refuses TestAccept_ TestRestore_"}, {"test/service", "TestContract_ TestEvents_ TestDeliver_ TestRun_"}},
+	"internal/servicestate":    {{".", "TestRestore_"}, {"test/service", "TestFailover_ TestRestore_"}},
+	"internal/roles":           {{"test/service", "TestFailover_"}},
 
 	"outbox":                {{"consumer/sqlqueue", "Test"}, {"store/dynamodb", "TestRunAround_ TestRelay_"}, onEachSink, {"test/e2e", "TestJetStream_ TestKafkaExactlyOnce_"}},
 	"outbox/sink/amqp":      {{"test/e2e", "TestAMQPSink_"}, onEachSink},

@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 // stands for all packages in it, unless a longer name is listed too.
 var floors = [][]string{
 	{"dedup", "migrations", "internal", "internal/msgtype/tags", "internal/engine/feedback", "internal/engine/greeting"},
-	{"store", "internal/destination", "internal/metered", "internal/rebuild", "internal/roles", "internal/rounds", "internal/restore/age", "internal/restore/fence", "internal/servicestate"},
+	{"store", "internal/destination", "internal/metered", "internal/rebuild", "internal/roles", "internal/rounds", "internal/restore/age", "internal/servicestate"},
 	{"internal/engine"},
 	{"consumer", "outbox", "saga", "jobs", "shards", "internal/msgtype/decoded"},
 	{"broker", "consumer/loop", "consumer/internal/membroker", "console", "doctor", "health", "metrics", "internal/triage", "internal/repair", "internal/ondemand", "internal/rehearsal", "internal/sagas/ending"},

@@ -11,7 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/oncebox/oncebox/internal/restore/fence"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -36,7 +36,7 @@ func isUnchecked(err error) bool {
 const guardedKey = "oncebox.guarded"
 
 // Guard returns the guard for a transaction on conn, if it needs one. conn is nil if the driver is not pgx.
-func Guard(by *fence.Fence, conn *pgx.Conn) (guard Call, isNeeded bool) {
+func Guard(by *roles.Fence, conn *pgx.Conn) (guard Call, isNeeded bool) {
 	admitted := by.Admitted()
 	if admitted == nil || conn != nil && conn.PgConn().CustomData()[guardedKey] == admitted {
 		return guard, false
@@ -76,7 +76,7 @@ func anyWrites(calls []Call) bool {
 }
 
 // guarded adds the guard to the statements that begin a transaction.
-func guarded(begin string, by *fence.Fence, conn *pgx.Conn) string {
+func guarded(begin string, by *roles.Fence, conn *pgx.Conn) string {
 	if guard, isNeeded := Guard(by, conn); isNeeded {
 		return begin + ";" + guard.SQL
 	}

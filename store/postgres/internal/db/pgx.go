@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/oncebox/oncebox/internal/restore/fence"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -16,11 +16,11 @@ import (
 type PgxSource struct {
 	pool  *pgxpool.Pool
 	seen  *timelines
-	fence *fence.Fence
+	fence *roles.Fence
 }
 
 // NewPgxSource returns a source that has seen no server yet.
-func NewPgxSource(pool *pgxpool.Pool, by *fence.Fence) PgxSource {
+func NewPgxSource(pool *pgxpool.Pool, by *roles.Fence) PgxSource {
 	return PgxSource{pool, new(timelines), by}
 }
 

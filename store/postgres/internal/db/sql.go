@@ -9,14 +9,14 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/oncebox/oncebox/internal/restore/fence"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 )
 
 // SQLSource is a [Source] on database/sql.
 type SQLSource struct {
 	DB    *sql.DB
-	Fence *fence.Fence
+	Fence *roles.Fence
 }
 
 // Query runs statements outside of a transaction; see [Source].

@@ -11,7 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/memlog"
-	"github.com/oncebox/oncebox/internal/restore/fence"
+	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 )
@@ -25,7 +25,7 @@ var (
 // client is a store as one process sees it. Each method that would need a server goes through send. Watches don't, so an outage
 // shows only at the next call.
 type client struct {
-	fence.Handle
+	roles.FenceHandle
 	namespace string        // of the records that it takes
 	store     *memory.Store // not embedded, so that no method can bypass the client
 	log       *memlog.Client
@@ -140,10 +140,10 @@ func (c *client) breakAll() {
 	}
 }
 
-// checkedServer is a [fence.Server] that has every commit, since a site loses writes only while it has no link.
+// checkedServer is a [roles.FencedServer] that has every commit, since a site loses writes only while it has no link.
 type checkedServer struct{ of *client }
 
-func (checkedServer) Has(context.Context, time.Time, fence.Commit) (bool, error) { return true, nil }
+func (checkedServer) Has(context.Context, time.Time, roles.Commit) (bool, error) { return true, nil }
 
 func (s checkedServer) SaveOn(ctx context.Context, _ time.Time, contract store.Contract) error {
 	return s.of.SaveContract(ctx, contract)

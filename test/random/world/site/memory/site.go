@@ -15,7 +15,6 @@ import (
 	"github.com/oncebox/oncebox/consumer/consumertest"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/memlog"
-	"github.com/oncebox/oncebox/internal/restore/fence"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store/memory"
@@ -54,7 +53,7 @@ func (s *simulation) Link(database int) site.Link {
 	defer s.mu.Unlock()
 	log := s.log.Client()
 	c := &client{store: db.store, log: log, timeline: &db.timeline, away: db.away, killed: make(chan struct{}), open: make(map[*transaction]bool)}
-	c.Handle = fence.HandleOf(fence.New(checkedServer{c}))
+	c.FenceHandle = roles.NewFence(checkedServer{c}).Handle()
 	if database == site.Neighbour { // the memory store has none, so only real servers show that a database gets one
 		c.namespace = "neighbour"
 	}

@@ -1,4 +1,4 @@
-package fence_test
+package roles_test
 
 import (
 	"context"
@@ -9,23 +9,23 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/dedup"
-	"github.com/oncebox/oncebox/internal/restore/fence"
+	"github.com/oncebox/oncebox/internal/roles"
 )
 
 // serverWith has the claims whose IDs begin with these bytes.
 type serverWith struct {
-	fence.Server
+	roles.FencedServer
 	claims []byte
 }
 
-func (s serverWith) Has(_ context.Context, _ time.Time, commit fence.Commit) (bool, error) {
+func (s serverWith) Has(_ context.Context, _ time.Time, commit roles.Commit) (bool, error) {
 	return slices.Contains(s.claims, commit.Claim[0]), nil
 }
 
 func TestFence_LooksForEachCommitThatMayBeTheLastInTheLog(t *testing.T) {
 	t.Parallel()
-	commit := func(claim byte, kept time.Duration) fence.Commit {
-		return fence.Commit{Claim: dedup.ClaimID{claim}, Kept: time.Now().Add(kept)}
+	commit := func(claim byte, kept time.Duration) roles.Commit {
+		return roles.Commit{Claim: dedup.ClaimID{claim}, Kept: time.Now().Add(kept)}
 	}
 	for name, c := range map[string]struct {
 		has   []byte
@@ -35,7 +35,7 @@ func TestFence_LooksForEachCommitThatMayBeTheLastInTheLog(t *testing.T) {
 		"the one that returned first is not": {[]byte{1, 3}, true},
 		"the one that returned last is not":  {[]byte{1, 2}, true},
 	} {
-		f := fence.New(serverWith{claims: c.has})
+		f := roles.NewFence(serverWith{claims: c.has})
 		f.Admit(time.Now())
 		f.Committed(f.Turn(), commit(1, time.Hour))
 		together := f.Turn()
@@ -54,12 +54,12 @@ func TestFence_LooksForEachCommitThatMayBeTheLastInTheLog(t *testing.T) {
 
 func TestFence_IsUnsureUntilANamedCommitFollowsAnUnnamedOne(t *testing.T) {
 	t.Parallel()
-	f := fence.New(nil)
+	f := roles.NewFence(nil)
 	f.Admit(time.Now())
 	overlapping := f.Turn()
 	f.CommittedUnnamed()
-	f.Committed(overlapping, fence.Commit{})
+	f.Committed(overlapping, roles.Commit{})
 	require.True(t, f.IsUnsure())
-	f.Committed(f.Turn(), fence.Commit{})
+	f.Committed(f.Turn(), roles.Commit{})
 	require.False(t, f.IsUnsure())
 }

@@ -1,6 +1,4 @@
-// Package fence keeps a store's transactions off a server that the process has not checked, and remembers the last commits
-// of the process for that check. Package restore has the argument.
-package fence
+package roles
 
 import (
 	"context"
@@ -13,8 +11,8 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
-// Server is what a check needs of a store. The fence stops neither method.
-type Server interface {
+// FencedServer is what a check needs of a store. The fence stops neither method.
+type FencedServer interface {
 	// Has reports whether the server has a commit, and fails on any server that has not started at that time.
 	Has(ctx context.Context, started time.Time, commit Commit) (bool, error)
 	// SaveOn is [store.Contracts].SaveContract, and fails likewise.
@@ -34,9 +32,12 @@ type Commit struct {
 	turn int64
 }
 
-// Fence lets everything pass until [Fence.Admit] is called, and so does a nil Fence. It is safe for concurrent use.
+// Fence keeps a store's transactions off a server that the process has not checked, and remembers the last commits of the process for that check.
+// Package restore has the argument.
+//
+// A Fence lets everything pass until [Fence.Admit] is called, and so does a nil Fence. It is safe for concurrent use.
 type Fence struct {
-	Server
+	FencedServer
 	// Refusals has a value after another server than the admitted one has refused a transaction.
 	Refusals chan struct{}
 
@@ -51,8 +52,10 @@ type Fence struct {
 	unnamed int64
 }
 
-// New returns a fence that has admitted no server.
-func New(server Server) *Fence { return &Fence{Server: server, Refusals: make(chan struct{}, 1)} }
+// NewFence returns a fence that has admitted no server.
+func NewFence(server FencedServer) *Fence {
+	return &Fence{FencedServer: server, Refusals: make(chan struct{}, 1)}
+}
 
 // Admit lets transactions run only on the server that has started at that time.
 func (f *Fence) Admit(started time.Time) { f.admitted.Store(&started) }
@@ -148,18 +151,10 @@ func (f *Fence) Forget() {
 	f.last, f.unnamed = nil, 0
 }
 
-// Handle is embedded by a store that has a fence, under an unexported name. That adds no method to its API.
-type Handle struct{ fence *Fence }
+// FenceHandle is embedded by a store that has a fence, under an unexported name. That adds no method to its API.
+type FenceHandle struct{ fence *Fence }
 
-// HandleOf returns the handle of a fence.
-func HandleOf(fence *Fence) Handle { return Handle{fence} }
+// Handle returns what the store of the fence embeds.
+func (f *Fence) Handle() FenceHandle { return FenceHandle{f} }
 
-func (h Handle) fenceOfStore() *Fence { return h.fence }
-
-// Of returns the fence of a store that embeds a [Handle], or nil.
-func Of(st any) *Fence {
-	if holder, is := st.(interface{ fenceOfStore() *Fence }); is {
-		return holder.fenceOfStore()
-	}
-	return nil
-}
+func (h FenceHandle) fenceOfStore() *Fence { return h.fence }
