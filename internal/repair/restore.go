@@ -164,6 +164,8 @@ func (EndRestore) Plan(ctx context.Context, st *roles.Store) (RestoreEnded, erro
 	switch {
 	case err != nil:
 		return RestoreEnded{}, err
+	case !restore.Open && restore.Sign == "" && restore.AwaitsVerdict(ctx, st):
+		return RestoreEnded{}, fmt.Errorf("%w: the database has a new server, so start the services, and try again once they have checked it", ErrUnchecked)
 	case !restore.Open && restore.Sign == "":
 		return RestoreEnded{}, servicestate.ErrNoRestore
 	case len(restore.Check.Rereading) > 0:

@@ -48,5 +48,6 @@
 //
 // What an ended process has done, and no consumer reads again as acked, can be lost unnoticed in two cases: by a snapshot of the last ten
 // minutes, which passes for a restart, and if the store lacks even the start of that process, while all that it lists have their commits.
-// If commits have waited for a replica, the cluster must promote that one. Functions and programs without a service check no server.
+// A replica does not learn that commits have stopped waiting for it, so the cluster must not promote one that it has dropped.
+// Functions and programs without a service check no server.
 package restore

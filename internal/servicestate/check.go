@@ -132,12 +132,18 @@ func ConcludeCheck(ctx context.Context, st *roles.Store, on Incarnation, reread 
 func (c Check) verdict(now time.Time) (sign string, isDue bool) {
 	lasted, isProven := now.Sub(c.Noticed).Abs(), c.Witnessed && len(c.Silent) == 0
 	switch isOverdue := now.Sub(c.Answered).Abs() >= rereadWithin; {
-	case len(c.Rereading) > 0 && !(isProven && isOverdue): // a process that the store does not know may have acked more
+	case len(c.Rereading) > 0 && (!isProven || !isOverdue): // a process that the store does not know may have acked more
 		return "its server has started anew, and consumers have not checked their last messages", isOverdue
 	case c.Doubt != "" && !isProven:
-		return c.Doubt, lasted >= silentAfter
+		return c.Doubt, lasted >= silentAfter || lasted >= AnswerWithin && len(c.Silent) == 0
 	}
 	return "", lasted >= AnswerWithin
+}
+
+// AwaitsVerdict reports whether a check is open, or a replica has taken over that no process has met yet.
+func (s Restore) AwaitsVerdict(ctx context.Context, st *roles.Store) bool {
+	was, is := s.Vouched().timeline, ParseHome(HomeOf(ctx, st)).timeline
+	return s.Check.IsOpen() || was != "" && is != "" && was != is
 }
 
 // IsOverdue reports whether the check would have had its verdict, if any service ran.

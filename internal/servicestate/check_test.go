@@ -20,7 +20,7 @@ func TestCheck_HasItsVerdictOnlyWhenAllHaveHadTheirTime(t *testing.T) {
 		"a restart has killed the processes": {Check{Silent: dead}, AnswerWithin, "^$"},
 		"a consumer does not finish":         {Check{Witnessed: true, Silent: dead, Rereading: slow}, rereadWithin, "have not checked"},
 		"one process has died in a failover": {Check{Doubt: "asynchronous", Witnessed: true, Silent: dead}, silentAfter, "asynchronous"},
-		"no process has seen the failover":   {Check{Doubt: "asynchronous"}, silentAfter, "asynchronous"},
+		"no process has seen the failover":   {Check{Doubt: "asynchronous"}, AnswerWithin, "asynchronous"},
 	} {
 		c.check.Noticed = time.Now()
 		c.check.Answered = c.check.Noticed

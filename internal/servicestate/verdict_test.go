@@ -126,6 +126,25 @@ func TestConcludeCheck_LeavesASignUnlessNothingCanBeLost(t *testing.T) {
 	}
 }
 
+func TestAwaitsVerdict_FromAPromotionUntilTheEndOfItsCheck(t *testing.T) {
+	t.Parallel()
+	db := startCluster(t, synchronous)
+	awaits := func() bool {
+		state, err := servicestate.LoadRestore(t.Context(), db.st)
+		require.NoError(t, err)
+		return state.AwaitsVerdict(t.Context(), db.st)
+	}
+	require.False(t, awaits())
+	db.home = restarted
+	require.False(t, awaits())
+	db.answer(survivor("a"))
+	require.True(t, awaits())
+	db.conclude(time.Minute)
+	require.False(t, awaits())
+	db.home = promoted
+	require.True(t, awaits())
+}
+
 func TestSetRunning_ForgetsOnlyAProcessThatIsLongDead(t *testing.T) {
 	t.Parallel()
 	for silence, isForgotten := range map[time.Duration]bool{2 * time.Minute: false, time.Hour: true} {
