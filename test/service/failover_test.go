@@ -345,8 +345,10 @@ func TestFailover_HoldsARetryThatHasPaidInTheLostWrites(t *testing.T) {
 	r.awaitFinished(s)
 	r.promote(replica)
 	r.until("the loss is known", func() bool { return s.needs()[triage.FailoverLoss] != "" })
-	_, err := repair.EndRestore{Order: asAnn}.Do(t.Context(), roles.Of(s.Store()))
-	require.NoError(t, err)
+	r.until("the consumers are rewound, and the restore has ended", func() bool {
+		_, err := repair.EndRestore{Order: asAnn}.Do(t.Context(), roles.Of(s.Store()))
+		return err == nil
+	})
 	r.awaitFinished(s)
 	r.requireOnce()
 }

@@ -14,8 +14,10 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/dedup/provider"
 	"github.com/oncebox/oncebox/internal/pgshared/streams"
+	storeroles "github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/rounds"
 	"github.com/oncebox/oncebox/internal/sagas/idle"
+	"github.com/oncebox/oncebox/internal/servicestate"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 )
@@ -87,7 +89,7 @@ var (
 
 func (s scene) play(ctx context.Context) {
 	for _, act := range []func(context.Context){
-		s.register, s.claims, s.batches, s.deferrals, s.letters, s.records, s.groups, s.sagas, s.outbox, s.look, s.erase, s.sweep,
+		s.register, s.claims, s.lastCommits, s.batches, s.deferrals, s.letters, s.records, s.groups, s.sagas, s.outbox, s.look, s.erase, s.sweep,
 	} {
 		act(ctx)
 	}
@@ -188,6 +190,16 @@ func (s scene) claims(ctx context.Context) {
 	runs := []dedup.ClaimID{newID(), newID()}
 	must(s.st.BeginRuns(ctx, billing, runs, true))
 	check(s.st.EndRuns(ctx, runs))
+}
+
+// lastCommits looks for a claim of each kind, and for a record.
+func (s scene) lastCommits(ctx context.Context) {
+	st := storeroles.Of(s.st)
+	started := servicestate.ParseHome(servicestate.HomeOf(ctx, st)).Started
+	for _, commit := range []storeroles.Commit{{}, {At: young}, {At: old}, {LockVersion: 1}} {
+		commit.Claim = newID()
+		assert.False(s.t, must(st.Fence.Has(ctx, started, commit)))
+	}
 }
 
 func (s scene) batches(ctx context.Context) {

@@ -147,17 +147,13 @@ func TestRestore_ThatIsEndedTooEarlyStillRewinds(t *testing.T) {
 	})
 }
 
-func TestRestore_OfABackupFromDuringARestoreAsksToBeginAgain(t *testing.T) {
+func TestRestore_OfABackupFromDuringARestoreIsReplayedAgain(t *testing.T) {
 	onEach(t, "NATS", func(t *testing.T, b *bed) {
 		b.start(role{Name: billing}).stop()
 		_, err := repair.BeginRestore{Order: asOperator}.Do(t.Context(), roles.Of(b.store))
 		require.NoError(t, err)
 		b.loseTwenty()
-		b.start(role{Name: billing}).says("the database seems to have gone back").stop()
-		require.Contains(t, b.leftOfRestore(), "begin again")
-		_, err = repair.BeginRestore{Order: asOperator}.Do(t.Context(), roles.Of(b.store))
-		require.NoError(t, err)
-		b.start(role{Name: billing}).says("consumer has replayed")
+		b.start(role{Name: billing}).says("the database has lost writes")
 		b.handlesFrom(billing, 1)
 	})
 }

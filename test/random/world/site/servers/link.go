@@ -67,7 +67,10 @@ func (l *link) Loop(ctx context.Context, group, topic string, handle func(site.M
 	if err != nil {
 		return
 	}
-	durable, err := js.CreateOrUpdateConsumer(ctx, stream, jetstream.ConsumerConfig{Durable: group, MaxAckPending: 1, AckWait: 2 * time.Second})
+	durable, err := js.Consumer(ctx, stream, group) // a rewind may have given it a start time, which no update can change
+	if errors.Is(err, jetstream.ErrConsumerNotFound) {
+		durable, err = js.CreateConsumer(ctx, stream, jetstream.ConsumerConfig{Durable: group, MaxAckPending: 1, AckWait: 2 * time.Second})
+	}
 	if err != nil {
 		return
 	}

@@ -71,6 +71,17 @@ func (s shop) expect(books string) {
 	require.Equal(s.t, books, strings.Join(s.Books(0), " "))
 }
 
+// readByLoop returns the IDs that the group "auditing" gets in a minute.
+func (s shop) readByLoop() string {
+	link := s.Link(0)
+	defer link.Close()
+	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
+	defer cancel()
+	var ids []string
+	link.Loop(ctx, "auditing", "orders", func(msg site.Message) error { ids = append(ids, msg.ID); return nil })
+	return strings.Join(ids, " ")
+}
+
 var scenes = map[string]func(*testing.T, shop){
 	"a saga times out after 15 minutes": func(t *testing.T, s shop) {
 		s.run(func(site.Link) {
@@ -142,7 +153,7 @@ var scenes = map[string]func(*testing.T, shop){
 		})
 		require.Len(t, s.Stored("orders"), 5)
 	},
-	"a rewind brings back what a restore has lost": func(t *testing.T, s shop) {
+	"a service brings back what a restore has lost": func(t *testing.T, s shop) {
 		s.run(func(site.Link) {
 			s.send("a")
 			s.expect("a")
@@ -154,14 +165,23 @@ var scenes = map[string]func(*testing.T, shop){
 		})
 		home, err := s.Store(0).Housed.Home(t.Context())
 		require.NoError(t, err)
-		for books, to := range map[string]time.Time{"a c": s.Stored("orders")[2].At, "a b c": {}} {
-			s.Restore(0)
-			s.Rewind("billing", "orders", to)
-			s.run(func(site.Link) { s.expect(books) })
-		}
+		s.Restore(0)
+		s.run(func(site.Link) { s.expect("a b c") })
 		restored, err := s.Store(0).Housed.Home(t.Context())
 		require.NoError(t, err)
 		require.NotEqual(t, home, restored)
+	},
+	"a rewind moves a loop back": func(t *testing.T, s shop) {
+		for _, id := range []string{"a", "b", "c"} {
+			s.send(id)
+			time.Sleep(time.Minute)
+		}
+		require.Equal(t, "a b c", s.readByLoop())
+		require.Empty(t, s.readByLoop())
+		for ids, to := range map[string]time.Time{"c": s.Stored("orders")[2].At, "a b c": {}} {
+			s.Rewind("auditing", "orders", to)
+			require.Equal(t, ids, s.readByLoop())
+		}
 	},
 }
 
