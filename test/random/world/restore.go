@@ -124,6 +124,7 @@ func (w *world) runUnannounced(s step, db *database, backup time.Time) {
 	}
 	var facts triage.Facts
 	check(facts.FindRestore(context.Background(), w.site.Store(db.number)))
+	check(facts.FindStandings(context.Background(), w.site.Store(db.number)))
 	state, unchecked := facts.Restore, facts.RestoreLeft().Unchecked
 	loops := slices.DeleteFunc(w.readers(w.program), func(r reader) bool { return w.homes[r.service] != db || !w.readsItself(r) })
 	isUnwarned := func(name string) bool {
