@@ -168,6 +168,9 @@ func (EndRestore) Plan(ctx context.Context, st *roles.Store) (RestoreEnded, erro
 		return RestoreEnded{}, fmt.Errorf("%w: the database has a new server, so start the services, and try again once they have checked it", ErrUnchecked)
 	case !restore.Open && restore.Sign == "":
 		return RestoreEnded{}, servicestate.ErrNoRestore
+	case len(restore.Check.Rereading) > 0 && restore.Sign != "":
+		return RestoreEnded{}, fmt.Errorf("%w: the database seems to have gone back, so stop the services, and begin again with %s; if nothing was lost, let those of %q run first",
+			ErrUnchecked, Mention(BeginRestore{}), restore.Check.Rereading)
 	case len(restore.Check.Rereading) > 0:
 		return RestoreEnded{}, fmt.Errorf("%w: the database has a new server, so let the services of %q run first", ErrUnchecked, restore.Check.Rereading)
 	case !restore.Open:

@@ -19,9 +19,10 @@ func TestEndRestore_SaysWhatIsLeftOfACheckOrASign(t *testing.T) {
 		isRefused bool
 		says      string
 	}{
-		"a check":                  {servicestate.Restore{Check: check}, true, "try again once they have checked it"},
-		"a check during a restore": {servicestate.Restore{Open: true, Check: check}, true, `let the services of ["billing"] run first`},
-		"a sign during a restore":  {servicestate.Restore{Open: true, Sign: "a copy"}, false, "begin again"},
+		"a check":                   {servicestate.Restore{Check: check}, true, "try again once they have checked it"},
+		"a check during a restore":  {servicestate.Restore{Open: true, Check: check}, true, `let the services of ["billing"] run first`},
+		"a sign during a restore":   {servicestate.Restore{Open: true, Sign: "a copy"}, false, "begin again"},
+		"a sign, and a check of it": {servicestate.Restore{Open: true, Sign: "a copy", Check: check}, true, "begin again"},
 	} {
 		st := roles.Of(memory.New())
 		require.NoError(t, servicestate.Record[servicestate.Restore](servicestate.NameRestore).Save(t.Context(), st, c.state, 0))

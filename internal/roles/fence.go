@@ -158,3 +158,12 @@ type FenceHandle struct{ fence *Fence }
 func (f *Fence) Handle() FenceHandle { return FenceHandle{f} }
 
 func (h FenceHandle) fenceOfStore() *Fence { return h.fence }
+
+// fenceOf returns the fence of a store that embeds a [FenceHandle], or nil. A test's stand-in may embed a store that is nil.
+func fenceOf(st any) *Fence {
+	defer func() { _ = recover() }()
+	if holder, is := st.(interface{ fenceOfStore() *Fence }); is {
+		return holder.fenceOfStore()
+	}
+	return nil
+}

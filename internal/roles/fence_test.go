@@ -63,3 +63,12 @@ func TestFence_IsUnsureUntilANamedCommitFollowsAnUnnamedOne(t *testing.T) {
 	f.Committed(f.Turn(), roles.Commit{})
 	require.False(t, f.IsUnsure())
 }
+
+func TestOf_FindsNoFenceInAStoreThatIsNil(t *testing.T) {
+	t.Parallel()
+	type fenced struct{ roles.FenceHandle }
+	type standIn struct{ *fenced }
+	fence := roles.NewFence(nil)
+	require.Same(t, fence, roles.Of(standIn{&fenced{fence.Handle()}}).Fence)
+	require.Nil(t, roles.Of(standIn{}).Fence)
+}

@@ -182,9 +182,7 @@ func Of(st any) *Store {
 	s.Withholding, _ = st.(Withholding)
 	s.Metered, _ = st.(metered.Store)
 	s.Rounds, _ = st.(rounds.Holder)
-	if holder, is := st.(interface{ fenceOfStore() *Fence }); is {
-		s.Fence = holder.fenceOfStore()
-	}
+	s.Fence = fenceOf(st)
 	s.NoTransactions = s.Inbox != nil && !store.HasTransactions(s.Inbox)
 	return s
 }
