@@ -1,8 +1,6 @@
 package console_test
 
 import (
-	"context"
-	"errors"
 	"maps"
 	"net/http"
 	"net/url"
@@ -11,14 +9,11 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/console"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/testing/brokenshop"
-	"github.com/oncebox/oncebox/store/postgres"
 )
 
 func TestAccess_EveryChangeIsRefusedToReadersAndForeigners(t *testing.T) {
@@ -69,18 +64,7 @@ func TestAccess_EveryChangeIsRefusedToReadersAndForeigners(t *testing.T) {
 
 func TestAccess_BadInputIsRefusedBeforeTheStoreIsAsked(t *testing.T) {
 	t.Parallel()
-	config, err := pgxpool.ParseConfig("postgres:///none")
-	require.NoError(t, err)
-	config.BeforeConnect = func(context.Context, *pgx.ConnConfig) error {
-		t.Error("the store is asked")
-		return errors.ErrUnsupported
-	}
-	pool, err := pgxpool.NewWithConfig(t.Context(), config)
-	require.NoError(t, err)
-	defer pool.Close()
-	st, err := postgres.New(pool, postgres.Config{})
-	require.NoError(t, err)
-	d := &desk{t: t, Shop: &brokenshop.Shop{}, store: &hooked{Store: st}}
+	d := &desk{t: t, Shop: &brokenshop.Shop{}, store: &hooked{}}
 	d.serve()
 	for _, address := range []string{
 		"letter", "story?id=secret", "saga?id=00000000-0000-0000-0000-000000000000", "list?class=secret", "list?before=secret", "list?topic=%00", "list?topic=%ff",

@@ -347,6 +347,9 @@ func TestFailover_HoldsARetryThatHasPaidInTheLostWrites(t *testing.T) {
 	r.until("the loss is known", func() bool { return s.needs()[triage.FailoverLoss] != "" })
 	r.until("the consumers are rewound, and the restore has ended", func() bool {
 		_, err := repair.EndRestore{Order: asAnn}.Do(t.Context(), roles.Of(s.Store()))
+		if err != nil {
+			require.ErrorIs(t, err, repair.ErrUnchecked)
+		}
 		return err == nil
 	})
 	r.awaitFinished(s)
