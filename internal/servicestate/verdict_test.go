@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/oncebox/oncebox/internal/contract"
 	"github.com/oncebox/oncebox/internal/horizon"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/servicestate"
@@ -119,7 +120,7 @@ func TestConcludeCheck_LeavesASignUnlessNothingCanBeLost(t *testing.T) {
 			require.Equal(t, db.server().ID(), state.Vouched().ID())
 
 			db.answer(newcomer)
-			later, isSign := db.conclude(time.Minute + time.Second)
+			later, isSign := db.conclude(time.Second)
 			require.False(t, isSign)
 			require.Equal(t, state, later, "a late process opens the check again")
 		})
@@ -143,6 +144,35 @@ func TestAwaitsVerdict_FromAPromotionUntilTheEndOfItsCheck(t *testing.T) {
 	require.False(t, awaits())
 	db.home = promoted
 	require.True(t, awaits())
+}
+
+func TestConcludeCheck_GivesNoVerdictOnAnotherIncarnation(t *testing.T) {
+	t.Parallel()
+	db := startCluster(t, primary)
+	db.home = restarted
+	state, _ := db.conclude(time.Minute)
+	require.Equal(t, servicestate.ParseHome(primary).ID(), state.Vouched().ID(), "it is vouched for without a check")
+}
+
+func TestAnswerCheck_FailsIfItCannotReadWhichProcessesRun(t *testing.T) {
+	t.Parallel()
+	db := startCluster(t, primary)
+	_, revision, err := servicestate.Record[any](servicestate.NameProcesses).Read(t.Context(), db.st)
+	require.NoError(t, err)
+	require.NoError(t, servicestate.Record[string](servicestate.NameProcesses).Save(t.Context(), db.st, "damaged", revision))
+	_, _, err = servicestate.AnswerCheck(t.Context(), db.st, servicestate.ParseHome(promoted), survivor("a"), noon)
+	require.ErrorContains(t, err, "which processes run")
+}
+
+func TestAnswerCheck_ALossReachesBackToTheLastSignOfLife(t *testing.T) {
+	t.Parallel()
+	db, seen := startCluster(t, primary), noon.Add(-time.Minute)
+	signed := contract.Contract{Deployments: []contract.Deployment{{Seen: seen}}}
+	require.NoError(t, servicestate.Record[contract.Contract]("billing").Save(t.Context(), db.st, signed, 0))
+	db.home = restarted
+	require.True(t, db.answer(servicestate.Answer{LacksCommit: true}))
+	state, _ := db.conclude(time.Minute)
+	require.Equal(t, []time.Time{seen, noon}, []time.Time{state.From, state.Until})
 }
 
 func TestSetRunning_ForgetsOnlyAProcessThatIsLongDead(t *testing.T) {
