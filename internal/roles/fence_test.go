@@ -39,9 +39,9 @@ func TestFence_LooksForEachCommitThatMayBeTheLastInTheLog(t *testing.T) {
 		f.Admit(time.Now())
 		f.Committed(f.Turn(), commit(1, time.Hour))
 		together := f.Turn()
+		f.Committed(together, commit(4, -time.Second)) // it may be swept
 		f.Committed(together, commit(2, time.Hour))
 		f.Committed(together, commit(3, time.Hour))
-		f.Committed(together, commit(4, -time.Second)) // it may be swept
 		lacks, err := f.LacksCommit(t.Context(), time.Now())
 		require.NoError(t, err)
 		require.Equal(t, c.lacks, lacks, name)
@@ -62,6 +62,33 @@ func TestFence_IsUnsureUntilANamedCommitFollowsAnUnnamedOne(t *testing.T) {
 	require.True(t, f.IsUnsure())
 	f.Committed(f.Turn(), roles.Commit{})
 	require.False(t, f.IsUnsure())
+
+	f.CommittedUnnamed()
+	f.Committed(f.Turn(), roles.Commit{})
+	require.False(t, f.IsUnsure())
+}
+
+func TestFence_ThatIsNilOrLiftedAdmitsAnyServerAndRemembersNothing(t *testing.T) {
+	t.Parallel()
+	lifted := roles.NewFence(serverWith{})
+	lifted.Admit(time.Now())
+	lifted.Lift()
+	for _, f := range []*roles.Fence{nil, lifted} {
+		f.Committed(f.Turn(), roles.Commit{Kept: time.Now().Add(time.Hour)})
+		require.Nil(t, f.Admitted())
+		require.Zero(t, f.Epoch())
+	}
+	lacks, err := lifted.LacksCommit(t.Context(), time.Now())
+	require.NoError(t, err)
+	require.False(t, lacks)
+}
+
+func TestOutdate_ChangesTheEpoch(t *testing.T) {
+	t.Parallel()
+	f := roles.NewFence(nil)
+	before := f.Epoch()
+	f.Outdate()
+	require.NotEqual(t, before, f.Epoch())
 }
 
 func TestOf_FindsNoFenceInAStoreThatIsNil(t *testing.T) {
