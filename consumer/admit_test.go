@@ -5,13 +5,10 @@ import (
 	"log/slog"
 	"maps"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/ThreeDotsLabs/watermill"
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
-	"github.com/ThreeDotsLabs/watermill/pubsub/gochannel"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
@@ -57,25 +54,6 @@ func TestGuard_RetryInsideIsOnlyLoggedIfTheFailedRunsHaveLeftNothing(t *testing.
 	require.Contains(t, log.String(), "put Retry outside")
 	require.ErrorIs(t, b.nacked(order("2"), flaky), engine.ErrRanTwice)
 	b.effects("1")
-}
-
-func TestGuard_APoisonQueueThatTakesAHealthyMessageIsLogged(t *testing.T) {
-	t.Parallel()
-	for failure, healthy := range map[error]bool{errTax: false, store.ErrUnavailable: true} {
-		synctest.Test(t, func(t *testing.T) {
-			var log bytes.Buffer
-			b := setup(t, func(c *consumer.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
-			poison, err := middleware.PoisonQueue(gochannel.NewGoChannel(gochannel.Config{}, watermill.NopLogger{}), "poison")
-			require.NoError(t, err)
-			msg := order("1")
-			msg.SetContext(t.Context())
-			_, err = poison(b.Middleware(failing(failure)))(msg)
-			require.NoError(t, err)
-			msg.Ack()
-			synctest.Wait()
-			require.Equal(t, healthy, bytes.Contains(log.Bytes(), []byte("has taken a healthy message")))
-		})
-	}
 }
 
 // redriveOnly redrives the only letter of a consumer, and returns its copy.

@@ -10,9 +10,9 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/oncebox/oncebox/consumer/internal/wiring"
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/wiring"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -100,9 +100,8 @@ const (
 	adviseTwo = "give each consumer a handler and a subscription of its own"
 )
 
-// ownFrames are those between the router and the call of wiring.AfterRouter: between, receive, and the function that
-// wrap or HandleAll returns.
-const ownFrames = 3
+// ownFrames are those between the router and the call of wiring.AfterRouter: between and receive.
+const ownFrames = 2
 
 // between names the code between subscriber and consumer that may need to see each message, or returns "". Only receive
 // may call it.

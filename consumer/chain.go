@@ -8,9 +8,9 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
 
-	"github.com/oncebox/oncebox/consumer/internal/wiring"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/wiring"
 )
 
 // ChainConfig selects the middleware that [Chain] combines with oncebox. All fields are optional.

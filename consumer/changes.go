@@ -60,8 +60,8 @@ func (c *core) meet(ctx context.Context, topic string, compare func(context.Cont
 
 // refuseChanges nacks a router's message, without counting an attempt, while the claims of the topic's earlier messages may not be found.
 // outcome is then the handler's result. A consumer inside another is not compared, since the outer one may hold the only connection.
-func (c *core) refuseChanges(msg *message.Message, from *arrival, told dispatch) (refused bool, outcome error) {
-	if c.shared.InService() && !c.observes() || from != nil && from.Doubt == &c.loops.doubt {
+func (c *core) refuseChanges(msg *message.Message, told dispatch) (refused bool, outcome error) {
+	if c.shared.InService() && !c.observes() {
 		return false, nil
 	}
 	ctx := despiteEarlyAck(msg)
@@ -70,12 +70,12 @@ func (c *core) refuseChanges(msg *message.Message, from *arrival, told dispatch)
 		return false, nil
 	}
 	if c.observes() { // its reports name the topic, so that its successor is compared
-		c.loops.list(topic)
+		c.observed.add(topic)
 		return false, nil
 	}
 	isRefused := false
 	err := c.meet(ctx, topic, func(ctx context.Context) error {
-		return c.compare(ctx, topic, false, func(past contract.Past, now contract.Way) error {
+		return c.compare(ctx, topic, func(past contract.Past, now contract.Way) error {
 			err := past.Refusal(contract.Wired{
 				Way: now, Type: told.name, Signs: c.shared.IsHooked(), Consent: contract.Consent{Consumer: c.config.Name, Names: c.config.Accept},
 				IsBeside: func(other string) bool { return slices.Contains(c.config.Beside, other) || c.shared.HasMade(other) },
@@ -97,36 +97,16 @@ func (c *core) refuseChanges(msg *message.Message, from *arrival, told dispatch)
 	return true, c.shared.RefuseOrBury(ctx, &c.newIncoming(msg, dispatch{}).Message, class, err).Err()
 }
 
-// warnOfChanges is refuseChanges for Deliver, which only logs. A comparison that fails is repeated only while no message gets through either.
-func (c *core) warnOfChanges(ctx context.Context, topic string) {
-	_ = c.meet(ctx, c.loops.list(topic), func(ctx context.Context) error {
-		err := c.compare(ctx, topic, true, func(past contract.Past, now contract.Way) error {
-			for change, next := range past.Doubts(now) {
-				if _, again := c.loops.warned.LoadOrStore(change, true); !again {
-					c.config.Logger.WarnContext(ctx, "consumer differs from an earlier deployment", "consumer", c.config.Name, "topic", topic, "change", change,
-						"risk", "earlier messages take effect again if they return, since their claims are not found", "next", next)
-				}
-			}
-			return nil
-		})
-		if c.loops.acked.Load() {
-			return nil
-		}
-		return err
-	})
-}
-
-// compare gives judge what the store knows of a topic. Unless that fails, it records how the topic is read now. With mayLackContracts,
-// the reports alone will do.
-func (c *core) compare(ctx context.Context, topic string, mayLackContracts bool, judge func(past contract.Past, now contract.Way) error) error {
+// compare gives judge what the store knows of a topic. Unless that fails, it records how the topic is read now.
+func (c *core) compare(ctx context.Context, topic string, judge func(past contract.Past, now contract.Way) error) error {
 	rows, unkept := c.roles.Contracts.Contracts(ctx)
 	reports, unreported := c.roles.ReportFinder.FindReports(ctx, "", store.ReportsDistinct)
-	if err := cmp.Or(unreported, unkept); err != nil && (!mayLackContracts || !servicestate.IsUnprepared(err)) {
+	if err := cmp.Or(unreported, unkept); err != nil {
 		return fmt.Errorf("compare with earlier deployments: %w", err)
 	}
 	past := servicestate.PastOf(c.config.Name, topic, rows, slices.DeleteFunc(reports, c.shared.HasSent))
 	now := contract.Way{Key: contract.KeyText(ownKey(c.config.Key)), Leased: c.leased}
-	if err := judge(past, now); err != nil || unkept != nil || c.shared.IsHooked() {
+	if err := judge(past, now); err != nil || c.shared.IsHooked() {
 		return err
 	}
 	at, err := c.roles.Clock.Now(ctx)

@@ -2,6 +2,7 @@ package consumer_test
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"regexp"
 	"testing"
@@ -35,7 +36,12 @@ func deployOn(t *testing.T, st consumer.LeasedStore, config consumer.Config, lea
 		_, err := consumer.New(st, consumer.Config{Name: name, Key: consumer.NoMessages()})
 		require.NoError(t, err)
 	}
-	config.Logger = slog.New(slog.DiscardHandler)
+	config.Logger = slog.New(slog.NewTextHandler(io.Discard, &slog.HandlerOptions{ReplaceAttr: func(_ []string, attr slog.Attr) slog.Attr {
+		if attr.Key == "error" {
+			refusal = attr.Value.String()
+		}
+		return attr
+	}}))
 	var protector consumer.Protector
 	var err error
 	if leased {
@@ -50,10 +56,8 @@ func deployOn(t *testing.T, st consumer.LeasedStore, config consumer.Config, lea
 	require.NoError(t, err)
 	protected := protector.Middleware(func(*message.Message) ([]*message.Message, error) { runs++; return nil, nil })
 	router.AddConsumerHandler("handler", "orders", topic, func(msg *message.Message) error {
-		if _, err := protected(msg); err != nil {
-			refusal = err.Error()
-		}
-		return nil
+		_, err := protected(msg)
+		return err
 	})
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 	defer stop()

@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/testing/client"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 )
@@ -37,18 +38,14 @@ func onBothPaths(t *testing.T, test func(t *testing.T, books *plainBooks)) {
 func (b *plainBooks) deliver(config consumer.Config, payloads ...string) {
 	b.t.Helper()
 	config.Name, config.Key, config.Logger = "billing", consumer.JSONFields("order"), slog.New(slog.DiscardHandler)
-	var deliver func(context.Context, consumer.Delivery, func(context.Context) error) error
+	var made consumer.Protector
+	made, err := consumer.New(b.store, config)
 	if b.leased {
-		made, err := consumer.NewLeased(b.store, consumer.LeasedConfig{Config: config, Recovery: consumer.Manual()})
-		require.NoError(b.t, err)
-		deliver = made.Deliver
-	} else {
-		made, err := consumer.New(b.store, config)
-		require.NoError(b.t, err)
-		deliver = made.Deliver
+		made, err = consumer.NewLeased(b.store, consumer.LeasedConfig{Config: config, Recovery: consumer.Manual()})
 	}
+	require.NoError(b.t, err)
 	for _, payload := range payloads {
-		require.NoError(b.t, deliver(b.t.Context(), consumer.Delivery{Topic: "orders", Payload: []byte(payload)}, func(context.Context) error { b.runs++; return nil }))
+		require.NoError(b.t, client.Deliver(b.t.Context(), made, consumer.Delivery{Topic: "orders", Payload: []byte(payload)}, func(context.Context) error { b.runs++; return nil }))
 	}
 }
 

@@ -452,14 +452,14 @@ func TestDefer_AConsumerAfterTheOneThatDefersWaitsForTheRetryAndSkipsARedrive(t 
 func TestDefer_AConsumerAfterOneThatHoldsKeysIsRefusedAndLosesNothing(t *testing.T) {
 	eachLedger(t, func(t *testing.T, l *ledger) {
 		mailed := &ledger{t: t}
-		var refusal atomic.Pointer[error]
+		log := new(loopStore)
+		l.config.Logger = slog.New(slog.NewTextHandler(log, nil))
 		l.around = func(own, _ message.HandlerFunc) message.HandlerFunc {
 			mail := l.other(mailed.handle)
 			return func(msg *message.Message) ([]*message.Message, error) {
 				_, err := own(msg)
 				if err == nil {
 					_, err = mail(msg)
-					refusal.Store(&err)
 				}
 				return nil, err
 			}
@@ -469,7 +469,7 @@ func TestDefer_AConsumerAfterOneThatHoldsKeysIsRefusedAndLosesNothing(t *testing
 		stop := l.start()
 		l.send("a1")
 		l.after(time.Minute)
-		require.ErrorContains(t, *refusal.Load(), "use ContinueKey")
+		require.Contains(t, log.said(), "use ContinueKey")
 		require.Zero(t, l.from.acked.Load())
 		stop()
 

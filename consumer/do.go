@@ -32,7 +32,7 @@ func WithSent(ctx context.Context, at time.Time) context.Context {
 // Do runs fn once for key, for a caller that gets the error itself, such as a request or a command line. The context of fn carries
 // the claim's transaction, and writes in it commit with the claim.
 //
-// For a broker's messages use [Consumer.Deliver]. Do ignores Key, Wants, Fingerprint, Version, Stamp and MaxAttempts of [Config], and
+// For a broker's messages use [Consumer.Middleware] or package loop. Do ignores Key, Wants, Fingerprint, Version, Stamp and MaxAttempts of [Config], and
 // stores no failure: after [dedup.Permanent] the next call runs fn again. It logs a warning where that matters.
 //
 // With a nil error, the verdict is Proceed if fn ran and committed, or Replay if an earlier call did.
@@ -56,7 +56,7 @@ func (c *Consumer) do(ctx context.Context, key dedup.Key, fn func(ctx context.Co
 	return result.Verdict, outcome.Err()
 }
 
-const adviseDeliver = "for a broker's messages call Deliver, which has fingerprints, attempts and dead letters"
+const adviseDeliver = "for a broker's messages use Middleware or package loop, which have fingerprints, attempts and dead letters"
 
 // warnOfIgnored names the settings that apply only to messages, once. oncebox's own callers have a Front.
 func (c *core) warnOfIgnored(ctx context.Context, request Request) {
@@ -164,7 +164,7 @@ type Reply struct {
 // owner took over and the result of fn was discarded; store errors; and the error of fn.
 //
 // Use [WithSent], or fn runs again if its record was swept or lost. Like [Consumer.Do], it ignores the settings that need a
-// message, and makes no dead letter: for a broker's messages use [Leased.Deliver].
+// message, and makes no dead letter: for a broker's messages use [Leased.Middleware] or package loop.
 func (l *Leased) Do(ctx context.Context, request Request, fn func(ctx context.Context) (store.Answer, error)) (Reply, error) {
 	l.warnOfIgnored(ctx, request)
 	result, outcome := l.engine.Handle(ctx, callOf(ctx, request, answering(fn)))

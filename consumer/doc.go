@@ -1,4 +1,4 @@
-// Package consumer is for programs that run their own loop or Watermill router. It makes each of their messages take effect
+// Package consumer is for programs that run a Watermill router without a service. It makes each of their messages take effect
 // once. For a new program, start with [github.com/oncebox/oncebox], which sets up consumers for you.
 //
 //	billing, err := consumer.New(st, consumer.Config{
@@ -16,10 +16,10 @@
 //   - [Metadata] or [JSONFields] finds the key. The key identifies the intent: the operation that a message asks for.
 //   - [JSONFingerprint] keeps a reused key from being mistaken for a duplicate.
 //   - [NewSweeper] deletes old claims. Without a sweeper, the tables keep growing.
-//   - [Consumer.Deliver] takes the place of the middleware in the loop of any other client. Package loop gives such a loop a whole service.
+//   - Package loop is for any other client.
 //   - [NewLeased] is for effects outside the database, and [Consumer.Do] for work that comes without a message.
 //
-// The examples of New, Middleware, Deliver, Do and NewSweeper run without a server. docs/router.md has the rules for routers.
+// The examples of New, Middleware, Do and NewSweeper run without a server. docs/watermill.md has the rules for routers.
 //
 // # What happens to a message
 //
@@ -48,7 +48,7 @@
 //   - Messages that the handler returns, or publishes through package outbox, are stored in the transaction
 //     and published if and only if it commits.
 //   - An outage of a database (even of another one that the handler uses), a shutdown, a lost COMMIT or a busy claim
-//     does not count as an attempt. docs/consumers.md#outages says which errors are outages.
+//     does not count as an attempt, and outer middleware does not see it. docs/consumers.md#outages says which errors are outages.
 //   - A waiting message holds no database connection, except for up to 50 ms after a fast handler.
 //   - No key, payload or fingerprint is logged, passed to [Config.OnEvent], or put into a span of
 //     [Config.Tracer].

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/testing/client"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 )
@@ -38,7 +39,7 @@ func TestLeased_CallsForOneEntityTakeTurns(t *testing.T) {
 					},
 				}})
 				require.NoError(t, err)
-				require.NoError(t, process.Deliver(t.Context(), consumer.Delivery{Topic: "plans", Metadata: map[string]string{"event": event}}, func(context.Context) error {
+				require.NoError(t, client.Deliver(t.Context(), process, consumer.Delivery{Topic: "plans", Metadata: map[string]string{"event": event}}, func(context.Context) error {
 					time.Sleep(takes)
 					mu.Lock()
 					defer mu.Unlock()

@@ -5,18 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync/atomic"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
 
 	"github.com/oncebox/oncebox/consumer/internal/routercheck"
-	"github.com/oncebox/oncebox/consumer/internal/wiring"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/wiring"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -40,6 +39,9 @@ func (c *core) checkWiring(msg *message.Message, from *arrival, takesBatches boo
 	if err := c.refuseForeignBatch(msg, from, takesBatches); err != nil {
 		return true, fmt.Errorf("consumer %s: %w", c.config.Name, err)
 	}
+	if bell.Closed(msg.Nacked()) && !c.observes() { // as by a consumer before this one in the same handler
+		return true, dedup.NotNow(errReturned)
+	}
 	left, ended := c.leaveToDeferral(msg)
 	if ended {
 		return true, left.Err()
@@ -48,14 +50,21 @@ func (c *core) checkWiring(msg *message.Message, from *arrival, takesBatches boo
 	return err != nil, err
 }
 
+var errReturned = errors.New("the message is on its way back to its broker")
+
 var errTwice = errors.New("the consumer is around this handler twice: add its Middleware once, and not at all to a handler that HandleAll has made")
 
 // refuseDoubleWrap returns an error if the consumer is handling msg already: it would wait for its own claim.
 func (c *core) refuseDoubleWrap(msg *message.Message) error {
-	if seen, ok := msg.Context().Value(witnessKey{}).(*witness); ok && seen.by == c && seen.of == msg {
+	if seen, ok := msg.Context().Value(witnessKey{}).(*witness); ok && seen.isAround(c, msg) {
 		return dedup.NotNow(dedup.NoEffect(errTwice))
 	}
 	return nil
+}
+
+// isAround reports whether the run has the claim that c would take for msg. A service passes a copy to the program's router.
+func (w *witness) isAround(c *core, msg *message.Message) bool {
+	return w.by == c && w.of == msg || w.by.shared.InService() && !c.shared.InService() && w.by.config.Name == c.config.Name && w.id == msg.UUID
 }
 
 // newPlace returns the place of a handler that is being wrapped. A router's first call starts the setup check.
@@ -196,24 +205,6 @@ func (in *incoming) refuseInnerRetry(ctx context.Context, tx store.Tracking, han
 		}
 	}
 	return produced, err
-}
-
-// watchForPoisonQueue logs it if a PoisonQueue takes a message for an error that says nothing against the message.
-func (c *core) watchForPoisonQueue(ctx context.Context, msg *message.Message, err error) {
-	if !engine.IsBlameless(err) || c.shared.InService() || ctx.Done() == nil || bell.Closed(msg.Acked()) {
-		return
-	}
-	go func() {
-		select {
-		case <-msg.Acked():
-		case <-msg.Nacked():
-		case <-ctx.Done():
-		}
-		if bell.Closed(msg.Acked()) && strings.Contains(msg.Metadata.Get(middleware.ReasonForPoisonedKey), err.Error()) {
-			c.shared.LogFault(ctx, slog.LevelError, "a PoisonQueue has taken a healthy message, in an outage or while its claim was busy",
-				"next", "send such messages back from the poison topic, and give the PoisonQueue to consumer.Chain")
-		}
-	}()
 }
 
 // ackedOrNackedEarly returns an error if msg was acked or nacked before COMMIT.

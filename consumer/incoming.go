@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"time"
@@ -36,6 +37,9 @@ type incoming struct {
 	ahead bool
 	// buried means that it has become a dead letter.
 	buried bool
+	// firstSent is the first message that its handler has returned to an outbox.Publisher, or nil. sentTo is the topic.
+	firstSent *message.Message
+	sentTo    string
 }
 
 // newIncoming describes msg as it is now. told is zero unless a processor of package cqrs has delivered it.
@@ -53,8 +57,6 @@ func (c *core) newIncoming(msg *message.Message, told dispatch) *incoming {
 	in.Workers, _ = ctx.Value(workersKey{}).(*engine.Workers)
 	if in.arrival == nil {
 		in.arrival, in.Copied = arrivalOfCopy(ctx, msg), true
-	} else if in.arrival.topic != "" {
-		in.Topic, in.Handler = in.arrival.topic, ""
 	}
 	if in.arrival != nil {
 		if in.Arrival = &in.arrival.Arrival; in.arrival.deferral != nil && in.arrival.deferral.of == c {
@@ -99,11 +101,8 @@ func (in *incoming) deliver(handle func(context.Context, engine.Input) (engine.R
 	}
 	_, outcome := handle(ctx, inputOf(ctx, &in.Message, run))
 	err := outcome.Err()
-	if err != nil {
-		if in.of.observes() && in.arrival != nil {
-			in.arrival.Failure = cmp.Or(own, err)
-		}
-		in.of.watchForPoisonQueue(ctx, in.msg, err)
+	if err != nil && in.of.observes() && in.arrival != nil {
+		in.arrival.Failure = cmp.Or(own, err)
 	}
 	through = err == nil && (!in.buried || !in.IsAcked(ctx))
 	return err
@@ -115,6 +114,7 @@ func (in *incoming) deliver(handle func(context.Context, engine.Input) (engine.R
 // reset makes the message a copy of what has come.
 func (in *incoming) reset() {
 	in.msg.UUID, in.msg.Payload, in.msg.Metadata = in.ID, bytes.Clone(in.Payload), maps.Clone(in.Metadata)
+	delete(in.msg.Metadata, headers.KeptKey)
 }
 
 // messageOf returns a message that shares the metadata and the payload of an envelope.
@@ -140,9 +140,26 @@ func (in *incoming) Identify(ctx context.Context, id *engine.Identity) error {
 		defer func(metadata message.Metadata, uuid string) { in.msg.Metadata, in.msg.UUID = metadata, uuid }(in.msg.Metadata, in.msg.UUID)
 		in.msg.Metadata, in.msg.UUID = metadata, uuid
 	}
+	if in.of.windowed {
+		defer in.msg.SetContext(in.msg.Context())
+		in.msg.SetContext(context.WithValue(in.msg.Context(), windowKey{}, &id.Window))
+	}
 	err := in.of.identify(in.msg, id)
-	id.Hook, id.Type = in.told.hook, cmp.Or(in.told.name, id.Type)
+	id.Hook, id.Type = cmp.Or(in.told.hook, id.Hook), cmp.Or(in.told.name, id.Type)
 	return err
+}
+
+// BareKey reads the key as a retry would, which lacks the context of the subscriber; see [engine.BareReader].
+func (in *incoming) BareKey() (dedup.Key, error) {
+	key := ownKey(in.of.config.Key)
+	if key == nil || in.told.hook != engine.NoHook { // such keys come from a decoded value
+		return dedup.Key{}, errors.ErrUnsupported
+	}
+	bare := messageOf(in.Envelope)
+	if metadata, uuid := headers.AsOriginal(in.Metadata, in.ID, in.of.config.Name); metadata != nil {
+		bare.Metadata, bare.UUID = metadata, uuid
+	}
+	return key.Key(bare)
 }
 
 // orderingKey reads the message as its subscriber has given it. A service has no middleware that could have changed it.
@@ -163,7 +180,9 @@ func (c Config) identify(msg *message.Message, id *engine.Identity) (err error) 
 	if c.Wants != nil && !c.Wants(msg) {
 		return engine.ErrUnwanted
 	}
-	if err := id.SetKey(c.Key.Key(msg)); err != nil {
+	if id.Kept.ID != "" {
+		id.Key = id.Kept
+	} else if err := id.SetKey(c.Key.Key(msg)); err != nil {
 		return err
 	}
 	if c.Fingerprint != nil {

@@ -431,39 +431,6 @@ func JSONFingerprint(schema dedup.Schema) (FingerprintFunc, error) {
 	}, nil
 }
 
-// PayloadDigest uses a digest of the whole payload as the key, as a last resort. It can't distinguish a
-// retry from an intended repeat ("add one more"), so it needs a scope and a time window: equal payloads in
-// different windows are different intents. instant selects the window and must be the same on every retry,
-// like the broker's timestamp of the stored message. Two tries on either side of a window boundary are two
-// intents. An empty payload has no key, or deletions of different entities would be one intent.
-func PayloadDigest(scope string, window time.Duration, instant func(msg *message.Message) (time.Time, error)) Keyer {
-	var faults []error
-	if scope == "" {
-		faults = append(faults, errors.New("payload digest: scope is empty"))
-	}
-	if window < time.Second {
-		faults = append(faults, fmt.Errorf("payload digest: window %v is shorter than a second", window))
-	}
-	if instant == nil {
-		faults = append(faults, errors.New("payload digest: instant function is nil"))
-	}
-	return keyer{func(msg *message.Message) (dedup.Key, error) {
-		if len(msg.Payload) == 0 {
-			return dedup.Key{}, errNoPayload
-		}
-		at, err := instant(msg)
-		if err != nil {
-			return dedup.Key{}, fmt.Errorf("payload digest: instant: %w", err)
-		}
-		if at.IsZero() {
-			return dedup.Key{}, errors.New("payload digest: instant is missing")
-		}
-		sum := sha256.Sum256(msg.Payload)
-		number := at.UnixNano() / int64(window)
-		return dedup.Key{Scope: scope, ID: dedup.JoinParts(hex.EncodeToString(sum[:]), fmt.Sprint(number))}, nil
-	}, errors.Join(faults...), false, call("PayloadDigest", scope, window.String())}
-}
-
 // BusinessKey decodes a JSON payload into T and uses the result of pick as the key. K may be a string, an
 // integer, a UUID, or a struct of these, whose fields are joined. Types that vary with time or have no
 // exact text form are rejected, such as durations, fractions and pointers.

@@ -184,14 +184,17 @@ func (l *Leased) Middleware(next message.HandlerFunc) message.HandlerFunc {
 // wrap is Middleware with a given place.
 func (l *Leased) wrap(at *routercheck.Place, told dispatch, next message.HandlerFunc) message.HandlerFunc {
 	function := &wrapped{of: l, at: at, name: runtime.FuncForPC(reflect.ValueOf(next).Pointer()).Name()}
-	return func(msg *message.Message) (produced []*message.Message, err error) {
+	return l.shielding(func(msg *message.Message) (produced []*message.Message, err error) {
 		growStack(false)
 		defer msg.SetContext(msg.Context()) // an outer retry must not see an ended lease
 		if ended, err := l.checkWiring(msg, arrivalOf(msg), false); ended {
 			return nil, err
 		}
-		if refused, err := l.refuseChanges(msg, arrivalOf(msg), told); refused {
+		if refused, err := l.refuseChanges(msg, told); refused {
 			return nil, err
+		}
+		if probe, ended, err := l.tryPublisher(msg); ended {
+			return probe, err
 		}
 		in := l.newIncoming(msg, told)
 		in.Recipient = function.recipientOf(in)
@@ -202,8 +205,8 @@ func (l *Leased) wrap(at *routercheck.Place, told dispatch, next message.Handler
 		if err != nil {
 			return nil, err
 		}
-		return produced, nil
-	}
+		return append(produced, in.triedAfterwards()...), nil
+	})
 }
 
 // runLeased runs the handler of a message under its lease. What the handler returns is stored with its success, or else passed on.
@@ -221,7 +224,7 @@ func (in *incoming) runLeased(ctx context.Context, handler message.HandlerFunc) 
 		return made, nil
 	}
 	return nil, Settle(ctx, func(ctx context.Context) error {
-		return c.send(outbox.WithIncoming(ctx, messageOf(in.Envelope)), made)
+		return in.send(outbox.WithIncoming(ctx, messageOf(in.Envelope)), made)
 	})
 }
 

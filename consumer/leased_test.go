@@ -107,7 +107,7 @@ func TestLeased_MessagesLeaveWithTheSuccess(t *testing.T) {
 	router, err := message.NewRouter(message.RouterConfig{}, watermill.NopLogger{})
 	require.NoError(t, err)
 	var runs atomic.Int64
-	router.AddHandler("billing", "orders", channel, "payments", channel, func(*message.Message) ([]*message.Message, error) {
+	router.AddHandler("billing", "orders", channel, "payments", nil, func(*message.Message) ([]*message.Message, error) {
 		if runs.Add(1) == 1 {
 			return message.Messages{message.NewMessage("paid-1", nil)}, dedup.NoEffect(errDown)
 		}

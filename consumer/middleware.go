@@ -2,7 +2,6 @@ package consumer
 
 import (
 	"context"
-	"fmt"
 	"runtime"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -11,7 +10,6 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/engine"
-	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
@@ -32,9 +30,9 @@ type wrapper func(at *routercheck.Place, told dispatch, next message.HandlerFunc
 
 // wrap is Middleware with a given place.
 func (c *Consumer) wrap(at *routercheck.Place, told dispatch, next message.HandlerFunc) message.HandlerFunc {
-	return func(msg *message.Message) ([]*message.Message, error) {
+	return c.shielding(func(msg *message.Message) ([]*message.Message, error) {
 		return c.receive(msg, at, told, next, nil)
-	}
+	})
 }
 
 // HandleAll returns a batch handler for a subscriber whose Batch is set. handle receives the new messages
@@ -51,14 +49,17 @@ func (c *Consumer) HandleAll(handle func(ctx context.Context, messages []*messag
 	one := func(msg *message.Message) ([]*message.Message, error) {
 		return nil, handle(msg.Context(), []*message.Message{msg})
 	}
+	receive := c.shielding(func(msg *message.Message) ([]*message.Message, error) {
+		return c.receive(msg, at, dispatch{}, one, handle)
+	})
 	return func(msg *message.Message) error {
-		_, err := c.receive(msg, at, dispatch{}, one, handle)
+		_, err := receive(msg)
 		return err
 	}
 }
 
 // receive handles a message or a batch. It returns messages only in observe mode, which behaves as if
-// oncebox were absent.
+// oncebox were absent, and for a [trial].
 func (c *Consumer) receive(msg *message.Message, at *routercheck.Place, told dispatch, handler message.HandlerFunc, all batchHandler) ([]*message.Message, error) {
 	growStack(false)
 	ctx := msg.Context()
@@ -70,11 +71,14 @@ func (c *Consumer) receive(msg *message.Message, at *routercheck.Place, told dis
 	if ended, err := c.checkWiring(msg, from, true); ended {
 		return nil, err
 	}
-	if refused, err := c.refuseChanges(msg, from, told); refused {
+	if refused, err := c.refuseChanges(msg, told); refused {
 		return nil, err
 	}
 	if refused, err := c.refuseSeveralHandlers(msg, at); refused {
 		return nil, err
+	}
+	if probe, ended, err := c.tryPublisher(msg); ended {
+		return probe, err
 	}
 	if from == nil || from.batch == nil {
 		return c.receiveOne(c.newIncoming(msg, told), handler)
@@ -92,7 +96,7 @@ func (c *Consumer) receiveOne(in *incoming, handler message.HandlerFunc) (produc
 	if err != nil {
 		return nil, err
 	}
-	return produced, nil
+	return append(produced, in.triedAfterwards()...), nil
 }
 
 // runInTransaction runs the handler of a message in the transaction that ctx carries, in which it stores what the
@@ -108,34 +112,7 @@ func (in *incoming) runInTransaction(ctx context.Context, tx store.Tracking, han
 	if err != nil || c.passesOn(ctx) {
 		return produced, err
 	}
-	return nil, c.send(ctx, produced)
-}
-
-// passesOn reports whether the handler's messages go to the router as if oncebox were not
-// there: in observe mode, unless its publisher is an outbox, which takes them only inside the
-// transaction.
-func (c *core) passesOn(ctx context.Context) bool {
-	return c.observes() && message.PublisherNameFromCtx(ctx) != fmt.Sprintf("%T", outbox.Publisher{})
-}
-
-// send stores what the handler returned in its transaction, which ctx carries. The message's
-// own context may have ended with the handler.
-func (c *core) send(ctx context.Context, produced []*message.Message) error {
-	if len(produced) == 0 {
-		return nil
-	}
-	if c.roles.Appender == nil {
-		return engine.ErrNoOutbox
-	}
-	topic := message.PublishTopicFromCtx(ctx)
-	if topic == "" {
-		return engine.ErrNoTopic
-	}
-	encoded, err := c.config.Outbox.EncodeAll(ctx, topic, produced...)
-	if err != nil {
-		return fmt.Errorf("send: %w", err)
-	}
-	return rebuild.Append(ctx, c.roles.Appender, encoded...)
+	return nil, in.send(ctx, produced)
 }
 
 // growStack grows the goroutine's stack to what a message needs, while it has few frames to copy. The router starts a

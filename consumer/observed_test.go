@@ -13,6 +13,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/engine/defaults"
+	"github.com/oncebox/oncebox/internal/testing/client"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/memory"
 )
@@ -69,7 +70,7 @@ func TestObserved_AMessageWithoutAUsableTimeIsComparedWhileItsClaimIsKept(t *tes
 			enforcing, err := consumer.New(b.memory, consumer.Config{Name: "billing", Key: consumer.MessageUUID(), Retention: 24 * time.Hour})
 			require.NoError(t, err)
 			deliver := func(to *consumer.Consumer) int {
-				require.NoError(t, to.Deliver(t.Context(), consumer.Delivery{Topic: "orders", ID: "1", Sent: sent}, func(context.Context) error { runs++; return nil }))
+				require.NoError(t, client.Deliver(t.Context(), to, consumer.Delivery{Topic: "orders", ID: "1", Sent: sent}, func(context.Context) error { runs++; return nil }))
 				return runs
 			}
 			deliver(observing)
@@ -88,7 +89,7 @@ func TestObserve_AHandlersContextEndsOnlyAfterThatOfItsDelivery(t *testing.T) {
 		loop, stop := context.WithCancel(t.Context())
 		var kept []context.Context
 		for _, id := range []string{"1", "2"} {
-			require.NoError(t, b.Deliver(loop, delivery(id, ""), func(ctx context.Context) error { kept = append(kept, ctx); return nil }))
+			require.NoError(t, client.Deliver(loop, b, delivery(id, ""), func(ctx context.Context) error { kept = append(kept, ctx); return nil }))
 		}
 		time.Sleep(time.Hour)
 		stop()
@@ -143,8 +144,8 @@ func TestObserved_ClaimsOfAnotherKeyCountForNothing(t *testing.T) {
 	} {
 		made, err := consumer.New(st, config)
 		require.NoError(t, err)
-		order := consumer.Delivery{Topic: "orders", Payload: []byte(`{"customer": 17, "order": 17}`)}
-		require.NoError(t, made.Deliver(t.Context(), order, func(context.Context) error { runs++; return nil }))
+		order := consumer.Delivery{Payload: []byte(`{"customer": 17, "order": 17}`)} // on a topic, the change would be refused
+		require.NoError(t, client.Deliver(t.Context(), made, order, func(context.Context) error { runs++; return nil }))
 	}
 	require.Equal(t, 2, runs)
 }

@@ -174,7 +174,7 @@ func TestLeased_WhatItSendsCarriesWhatCame(t *testing.T) {
 	channel := gochannel.NewGoChannel(gochannel.Config{Persistent: true}, watermill.NopLogger{})
 	router, err := message.NewRouter(message.RouterConfig{}, watermill.NopLogger{})
 	require.NoError(t, err)
-	router.AddHandler("billing", "orders", channel, "invoices", channel, func(msg *message.Message) ([]*message.Message, error) {
+	router.AddHandler("billing", "orders", channel, "invoices", outbox.NewPublisher(b.store), func(msg *message.Message) ([]*message.Message, error) {
 		scribble(msg)
 		return []*message.Message{message.NewMessage("", []byte("invoice"))}, nil
 	}).AddMiddleware(b.Middleware)

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -95,9 +96,8 @@ func (s *shop) handled() map[string]int {
 // run starts a router, and returns what ends it.
 func (s *shop) run(prepare func(router *message.Router)) (stop func()) {
 	s.t.Helper()
-	router, err := message.NewRouter(message.RouterConfig{}, watermill.NopLogger{})
+	router, err := message.NewRouter(message.RouterConfig{}, listener{to: s})
 	require.NoError(s.t, err)
-	router.AddMiddleware(s.listen)
 	prepare(router)
 	ended := make(chan error, 1)
 	go func() { ended <- router.Run(context.WithoutCancel(s.t.Context())) }()
@@ -131,15 +131,31 @@ type lasting struct{ message.Subscriber }
 
 func (lasting) Close() error { return nil }
 
-// listen hears what the router would log.
-func (s *shop) listen(next message.HandlerFunc) message.HandlerFunc {
-	return func(msg *message.Message) ([]*message.Message, error) {
-		produced, err := next(msg)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.errors = append(s.errors, err)
-		return produced, err
+// listener is the log of a router. It notes the error of each delivery, or nil for an ack.
+type listener struct {
+	watermill.NopLogger
+	to *shop
+}
+
+func (l listener) With(watermill.LogFields) watermill.LoggerAdapter { return l }
+
+func (l listener) Trace(text string, _ watermill.LogFields) {
+	if text == "Message acked" {
+		l.Error(text, nil, nil)
 	}
+}
+
+func (l listener) Error(_ string, err error, _ watermill.LogFields) {
+	l.to.mu.Lock()
+	defer l.to.mu.Unlock()
+	l.to.errors = append(l.to.errors, err)
+}
+
+// refusals counts the deliveries that a consumer has not let in, whether or not the router has seen them.
+func (s *shop) refusals() int {
+	return s.count(func(event consumer.Event) bool {
+		return event.Kind == consumer.EventFailed && event.Class == dedup.ClassInfrastructure
+	})
 }
 
 // told reports how many deliveries have ended so, and the texts of their errors.

@@ -1,11 +1,15 @@
 package outbox
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"runtime"
+	"sync"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
+	"github.com/oncebox/oncebox/internal/destination"
 	"github.com/oncebox/oncebox/internal/rebuild"
 	"github.com/oncebox/oncebox/store"
 )
@@ -19,9 +23,14 @@ import (
 type Publisher struct {
 	to     store.Appender
 	config Config
+
+	named sync.Once
+	name  string
 }
 
 var _ message.Publisher = (*Publisher)(nil)
+
+var errNoStore = errors.New("publish: store: missing")
 
 // NewPublisher returns a publisher with the zero [Config].
 func NewPublisher(to store.Appender) *Publisher { return &Publisher{to: to} }
@@ -36,9 +45,13 @@ func NewPublisherWith(to store.Appender, config Config) *Publisher {
 // after the handler has returned. It stops at the first error; earlier messages remain stored.
 func (p *Publisher) Publish(topic string, msgs ...*message.Message) error {
 	if p.to == nil {
-		return errors.New("publish: store: missing")
+		return errNoStore
 	}
 	for i, msg := range msgs {
+		if arrived := destination.ProbeOf[*message.Message](msg.Context()); arrived != nil {
+			arrived(topic, msg)
+			continue
+		}
 		encoded, err := p.config.Encode(msg.Context(), topic, msg)
 		if err == nil {
 			err = rebuild.Append(msg.Context(), p.to, encoded)
@@ -48,6 +61,27 @@ func (p *Publisher) Publish(topic string, msgs ...*message.Message) error {
 		}
 	}
 	return nil
+}
+
+// String returns the name that a router has for the publisher, by which a consumer finds it for the messages that a handler returns. That is
+// "outbox.Publisher", with a number if the process has several.
+func (p *Publisher) String() string {
+	p.named.Do(func() {
+		to, config := p.to, p.config
+		name, forget := destination.Register("outbox.Publisher", func(ctx context.Context, topic string, events []*message.Message) error {
+			if to == nil {
+				return errNoStore
+			}
+			encoded, err := config.EncodeAll(ctx, topic, events...)
+			if err != nil {
+				return fmt.Errorf("send: %w", err)
+			}
+			return rebuild.Append(ctx, to, encoded...)
+		})
+		p.name = name
+		runtime.AddCleanup(p, func(forget func()) { forget() }, forget)
+	})
+	return p.name
 }
 
 // Close does nothing: the router closes its publishers while handlers still run.

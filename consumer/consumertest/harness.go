@@ -19,6 +19,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/roles"
+	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -247,7 +248,7 @@ func (h *Harness) send(ctx context.Context, returned []*message.Message) error {
 	if len(returned) == 0 {
 		return nil
 	}
-	encoded, err := h.config.Outbox.EncodeAll(ctx, ReturnTopic, returned...)
+	encoded, err := outbox.Config{}.EncodeAll(ctx, ReturnTopic, returned...)
 	if err != nil {
 		return err
 	}

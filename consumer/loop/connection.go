@@ -22,6 +22,9 @@ import (
 // closeTimeout is how long a stop waits for running handlers, as with the other subscribers.
 const closeTimeout = 25 * time.Second
 
+// fedWithin is how long after its start a consumer is reported if it has had no call. Nothing tells a missing loop from a quiet topic.
+const fedWithin = time.Minute
+
 var (
 	errStopped = errors.New("the service has stopped")
 	errUnknown = errors.New("the service has no consumer of this name")
@@ -74,6 +77,13 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 		run := r.open(to, told, output, log)
 		return func(ctx, stopping, patience context.Context) {
 			defer r.end(errStopped) // the service waits for a loop of Service.Go before it closes its broker
+			unfed := time.AfterFunc(fedWithin, func() {
+				if !r.isFed.Load() {
+					c.logger.WarnContext(ctx, "no loop has delivered a message to this consumer", "consumer", told.Consumer, "within", fedWithin.String(),
+						"next", "nothing if its topic is quiet; otherwise start a loop that calls Deliver with this name")
+				}
+			})
+			defer unfed.Stop()
 			run(ctx, stopping, patience)
 		}, nil
 	})

@@ -5,7 +5,8 @@
 //	s := oncebox.New(oncebox.SQL(pool, postgres.Config{}), oncebox.Config{Broker: feed})
 //	oncebox.Handle(s, "billing", "orders", bill)
 //
-// The loop passes each message to [Broker.Deliver], and acks it after nil. docs/existing.md has a loop for each common client.
+// The loop passes each message to [Broker.Deliver], and acks it after nil. The packages below this one make the delivery for
+// amqp091, nats.go and franz-go. docs/existing.md has a loop for each common client.
 //
 // What only the broker knows stays with the program. The service shows no lag, reports no messages that the broker has deleted, and
 // rewinds no group after a restore. Run refuses StartNow, StartAt and Rebuilds.
@@ -21,6 +22,7 @@ import (
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/flow"
+	"github.com/oncebox/oncebox/internal/headers"
 	"github.com/oncebox/oncebox/outbox"
 )
 
@@ -55,6 +57,9 @@ type Broker struct {
 // The handler gets none of the values of ctx, since a retry may run in another process. So put what it needs, such as a routing key, into
 // the delivery's Metadata. The delivery's Topic is not used. Deliver keeps no reference to Payload or Metadata.
 func (b *Broker) Deliver(ctx context.Context, name string, delivery consumer.Delivery) error {
+	if len(delivery.Payload) == 0 && delivery.Metadata[headers.Marker] != "" {
+		return nil
+	}
 	b.mu.Lock()
 	if b.current == nil {
 		b.current = newConnection(b)

@@ -21,6 +21,7 @@ import (
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/servicestate"
+	"github.com/oncebox/oncebox/internal/testing/client"
 	"github.com/oncebox/oncebox/internal/testing/refusal"
 	"github.com/oncebox/oncebox/internal/triage"
 	"github.com/oncebox/oncebox/store"
@@ -209,7 +210,7 @@ func TestRun_RefusesByNameWhatWouldRepeatMessagesOrNeedsTheBroker(t *testing.T) 
 		`and now is JSONFields("id")`: func(b *bed) *service {
 			return b.service("billing", b.billing, func(c *oncebox.Settings) { c.Key = consumer.JSONFields("id") })
 		},
-		"the client of a program's own loop decides": func(b *bed) *service {
+		"a program's own loop or subscriber decides": func(b *bed) *service {
 			return b.service("billing", b.billing, func(c *oncebox.Settings) { c.StartNow = true })
 		},
 		"Horizon is missing": func(b *bed) *service {
@@ -411,14 +412,14 @@ func TestDeliver_ALeasedHandlerSkipsWhatWasObservedWithoutALease(t *testing.T) {
 	})
 }
 
-func TestService_KeepsTheClaimsOfAConsumersOwnDeliver(t *testing.T) {
+func TestService_KeepsTheClaimsOfAConsumerWithoutOne(t *testing.T) {
 	t.Parallel()
 	simulated(t, func(t *testing.T, b *bed) {
 		billing, err := consumer.New(b.store, consumer.Config{Name: "billing", Key: consumer.KeyOf(wholePayload)})
 		require.NoError(t, err)
 		before := order("o1", "")
 		before.Topic = "orders"
-		require.NoError(t, billing.Deliver(t.Context(), before, func(context.Context) error { return b.bill("o1") }))
+		require.NoError(t, client.Deliver(t.Context(), billing, before, func(context.Context) error { return b.bill("o1") }))
 
 		b.start(b.service("billing", b.billing))
 		require.NoError(t, b.feed.Deliver(t.Context(), "billing", before))
@@ -471,4 +472,18 @@ func TestDeliver_ReachesTypedHandlersBatchesAndDescribedBytes(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestService_ReportsAConsumerThatNoLoopFeeds(t *testing.T) {
+	t.Parallel()
+	simulated(t, func(t *testing.T, b *bed) {
+		s := b.service("billing", b.billing)
+		oncebox.Handle(s, "shipping", "parcels", func(context.Context, *memory.Tx, []byte) error { return nil })
+		s.Configure(func(c *oncebox.Settings) { c.Key = consumer.PayloadHash() }, "shipping")
+		b.start(s)
+		b.deliver("o1", "")
+		time.Sleep(2 * time.Minute)
+		require.Equal(t, 1, strings.Count(b.logged(), "no loop has delivered"))
+		require.Contains(t, b.logged(), `this consumer" consumer=shipping`)
+	})
 }

@@ -43,8 +43,9 @@ type reader struct {
 	// calls has no buffer, and Go serves waiting senders in the order in which they came.
 	calls chan *call
 	// life ends with the error for all calls that are left.
-	life context.Context //nolint:containedctx // only its cause is used
-	end  context.CancelCauseFunc
+	life  context.Context //nolint:containedctx // only its cause is used
+	end   context.CancelCauseFunc
+	isFed atomic.Bool // it has had a call
 
 	// These are set before the first call is taken.
 	opened, observes bool
@@ -58,6 +59,7 @@ func (r *reader) deliver(one *call) (own, err error) {
 	if err := one.ctx.Err(); err != nil {
 		return nil, err
 	}
+	r.isFed.Store(true)
 	select {
 	case r.calls <- one:
 	case <-r.life.Done():

@@ -299,7 +299,7 @@ func (c *Core) deferredAs(d *delivery, raw feedback.Envelope) store.Deferred {
 	if c.isForeignRedrive(d) { // it won't run, so it must not stand for this consumer's own copy
 		message.ID = digest("oncebox foreign 1", string(message.ID[:]), d.message.Metadata[headers.Redrive])
 	}
-	message.Metadata = c.withFirstStamp(d, message.Metadata)
+	message.Metadata = c.withKey(d, c.withFirstStamp(d, message.Metadata))
 	c.explain(d, &message, nil)
 	return message
 }
@@ -401,6 +401,7 @@ func (c *Core) letterOfRun(d *delivery) store.DeadLetter {
 // run, the letter has its origin too, since a redrive may come after the end of that restore.
 func (c *Core) letterInLane(d *delivery) store.DeadLetter {
 	letter := *d.letter
+	letter.Metadata = c.withKey(d, letter.Metadata)
 	state, isKeyed := c.restores.Known(), letter.MessageID != "" && !letter.ClaimID.IsZero() && d.verdict != dedup.KeyReused
 	if at := c.cutoffs(state).Caused(d.times(context.Background())); isKeyed && state.Doubts(at) {
 		letter.Metadata = restore.Dated(maps.Clone(letter.Metadata), at)

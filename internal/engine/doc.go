@@ -3,7 +3,7 @@
 //
 // An entrance describes a message or a call in an [Input], and gets its [Outcome].
 //
-//	router, Deliver, service ────┐                      ┌─ [Transactional] one message or a batch   ─┐
+//	router, service ─────────────┐                      ┌─ [Transactional] one message or a batch   ─┐
 //	Do, Perform, jobs, sagas ────┼─► Input ─► admit ─► ─┼─ [Leased]        an effect outside         ├─► store
 //	HTTP guards ─────────────────┘                      └─ [Endpoint]      a request and its answer ─┘
 //
@@ -37,6 +37,8 @@
 //	deferral.go   a failed message waits in the store, and the later ones of its ordering key behind it
 //	unhandled.go  messages without a handler, or that can't be read
 //	version.go    a message is skipped if a later version of its entity was applied
+//	window.go     keys that count for a time from the first copy
+//	keptkey.go    a stored message keeps a key that came from its context
 //	group.go      the keys of a group of cqrs handlers
 //	crashloop.go  messages that kill their process
 //	expiry.go     claims that may have been swept

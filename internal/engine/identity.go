@@ -29,6 +29,10 @@ type Identity struct {
 	Tenant string
 	// Typed is nil outside the typed consumers of a service.
 	Typed Typed
+	// Kept is set by the engine before the reading. Unless it is zero, the message had this key before it was stored, and keeps it.
+	Kept dedup.Key
+	// Window is zero unless the key stands for a slice of time.
+	Window Window
 
 	hasOrderingKey bool
 	versionErr     error
@@ -92,7 +96,14 @@ func (c *Core) identifyCall(d *delivery) error {
 
 // identify reads a message's identity, and derives its claim.
 func (c *Core) identify(ctx context.Context, d *delivery) error {
-	return c.deriveClaim(d, d.message.Identify(ctx, &d.id))
+	d.id.Kept = c.keptKey(d)
+	unread := d.message.Identify(ctx, &d.id)
+	if unread == nil && d.id.Window.Length > 0 && !c.identity.Shadow {
+		if err := c.joinWindow(ctx, d); err != nil {
+			return err
+		}
+	}
+	return c.deriveClaim(d, unread)
 }
 
 // deriveClaim turns the identity of a message into its claim. unread is the error of reading the identity. The claim of a

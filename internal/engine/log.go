@@ -96,7 +96,7 @@ func (e quotingError) Unwrap() error { return e.error }
 // CauseOf returns the error of a nack for a log: masked, and without the words of its message.
 func CauseOf(err error) string {
 	quoting, _ := errors.AsType[quotingError](err)
-	return mask.Without(mask.Pattern(err.Error()), quoting.sources...)
+	return mask.Without(mask.Line(err.Error(), false), quoting.sources...)
 }
 
 // claimInError is how a consumer begins the error of a delivery.

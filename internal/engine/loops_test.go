@@ -14,23 +14,26 @@ import (
 	"github.com/oncebox/oncebox/consumer/loop"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/engine"
+	"github.com/oncebox/oncebox/internal/testing/client"
 	"github.com/oncebox/oncebox/store/memory"
 )
 
-// openLoop gives a process one of the public entrances for a program's own loop.
+// openLoop gives a process one of the public entrances: the middleware, or a loop in front of a service.
 func (p *process) openLoop() {
-	var deliver func(context.Context, consumer.Delivery, func(context.Context) error) error
+	var made consumer.Protector
+	var err error
+	deliver := func(ctx context.Context, sent consumer.Delivery, handle func(context.Context) error) error {
+		return client.Deliver(ctx, made, sent, handle)
+	}
 	config := consumer.LeasedConfig{Lease: lease, Recovery: consumer.SafeToRepeat(window)}
 	p.configure(&config.Config)
 	switch p.way {
 	case ownLoop:
-		made, err := consumer.New(p.faulty, config.Config)
+		made, err = consumer.New(p.faulty, config.Config)
 		require.NoError(p.t, err)
-		deliver = made.Deliver
 	case leasedLoop:
-		made, err := consumer.NewLeased(p.faulty, config)
+		made, err = consumer.NewLeased(p.faulty, config)
 		require.NoError(p.t, err)
-		deliver = made.Deliver
 	default:
 		feed := p.startService()
 		deliver = func(ctx context.Context, one consumer.Delivery, _ func(context.Context) error) error {

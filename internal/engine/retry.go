@@ -305,6 +305,9 @@ func (d *Delay) Or(fallback time.Duration) time.Duration {
 	return fallback
 }
 
+// Skip asks for a redelivery without delay.
+func (d *Delay) Skip() { d.asked.Store(&pace{first: -1}) }
+
 // delayRedelivery delays redelivery: in the broker if possible, otherwise by blocking for at most [MaxNackHold] or
 // until ctx is done. When it blocks, the delay defaults to [defaults.NackDelay].
 func delayRedelivery(ctx context.Context, from *Arrival, asked pace) {

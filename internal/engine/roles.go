@@ -18,7 +18,7 @@ import (
 func (c *Core) useRoles(st *roles.Store) {
 	c.roles = st
 	c.noTransactions.Store(st.NoTransactions)
-	if c.config.Mode != dedup.Observe { // a batch takes no shadow claims
+	if c.config.Mode != dedup.Observe && !c.config.Windowed { // a batch takes no shadow claims, and no borders
 		c.batches = st.Batches
 	}
 	switch acceptsSwept := c.config.Expired == dedup.NewGeneration; {

@@ -28,7 +28,7 @@ const (
 	direct // as by Do
 	leasedCall
 	endpoint
-	ownLoop // consumer.Deliver
+	ownLoop // the middleware, to which a client redelivers
 	leasedLoop
 	serviceLoop // package loop
 

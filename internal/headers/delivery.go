@@ -81,13 +81,16 @@ func IsOfDelivery(name string) bool {
 		slices.ContainsFunc(ofDeliveries, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 
-// Headers that consumer.Deliver gets as they are on the wire.
+// Headers that package loop gets as they are on the wire.
 const (
 	// UUID is where Watermill's publishers and the sinks put a message's ID, on every broker.
 	UUID = "_watermill_message_uuid"
 	// NATSMsgID is the ID by which JetStream drops duplicates.
 	NATSMsgID = "Nats-Msg-Id"
 )
+
+// Marker is the metadata of a loop's delivery that its broker has written for its own books.
+const Marker = "oncebox_marker"
 
 // SentKey is the metadata for an ordering key on any broker.
 const SentKey = "oncebox_ordering_key"

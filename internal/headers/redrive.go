@@ -16,6 +16,9 @@ const Lane = "oncebox_lane"
 // FirstStamp is the header that keeps the broker's timestamp, in RFC 3339, with a deferred message or a dead letter of a rebuild.
 const FirstStamp = "oncebox_first_stamp"
 
+// KeptKey is the header of a deferred message or a dead letter whose key can't be read from it again. No handler sees it.
+const KeptKey = "oncebox_kept_key"
+
 // Tenant and Cause are the headers of a deferred message that say whose it is, and why it waits. Cause is masked. No handler sees them.
 const (
 	Tenant = "oncebox_deferred_tenant"

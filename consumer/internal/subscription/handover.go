@@ -12,10 +12,10 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/flow"
-	"github.com/oncebox/oncebox/consumer/internal/wiring"
 	"github.com/oncebox/oncebox/internal/bell"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/wiring"
 )
 
 // Handover delivers a broker's messages to their handler, singly or in batches that the handler accepts.

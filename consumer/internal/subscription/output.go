@@ -12,9 +12,9 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/internal/flow"
-	"github.com/oncebox/oncebox/consumer/internal/wiring"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/logs"
+	"github.com/oncebox/oncebox/internal/wiring"
 )
 
 // Outcome is the result of a delivery.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
-	"github.com/oncebox/oncebox/consumer/internal/wiring"
 	"github.com/oncebox/oncebox/internal/deadline"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
+	"github.com/oncebox/oncebox/internal/wiring"
 )
 
 // ErrClosed is returned by Subscribe after Close.

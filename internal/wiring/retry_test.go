@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/oncebox/oncebox/consumer/internal/wiring"
+	"github.com/oncebox/oncebox/internal/wiring"
 )
 
 func TestRetried_SeesTheRetryOfThisWatermill(t *testing.T) {
