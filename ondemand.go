@@ -53,6 +53,7 @@ func (c *core) needsProcess() error {
 	}
 	refuse(len(c.sagas) > 0, "AddSaga")
 	refuse(len(c.workers) > 0, "Job or Go")
+	refuse(len(c.routers) > 0, "Route")
 	refuse(len(c.servers) > 0, "Serve")
 	refuse(c.config.Listen != "", "Listen")
 	refuse(c.hooks != nil, "a processor of package cqrs")

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 
@@ -31,7 +32,7 @@ import (
 // https://github.com/oncebox/oncebox/blob/main/docs/settings.md
 type Config struct {
 	// Broker delivers the messages of handlers, and takes those of the outbox; see package broker. Required, unless the
-	// service has no handlers and no relay: NoRelay is set, or its store has no outbox.
+	// service has no relay, and no handlers but those with a subscriber of the program. It has no relay with NoRelay, or without an outbox.
 	Broker broker.Broker
 	// BrokerName tells the services of a database that their brokers are one, although they reach it under different hosts. Give all of
 	// them the same name before an address changes. Defaults to none: NATS or RabbitMQ under another host is another broker, and is refused.
@@ -112,6 +113,7 @@ type core struct {
 	runner        func() (*saga.Runner, error)
 	servers       []server
 	workers       []func(context.Context) error
+	routers       []*message.Router // the program's own
 }
 
 // New returns a service on db. It connects to nothing yet.

@@ -96,19 +96,3 @@ func (p Past) mayHandle(other, typ string) bool {
 	signed := p.Contracts[other]
 	return typ == "" || signed == nil || slices.ContainsFunc(signed.Deployments, func(d Deployment) bool { return len(d.Keys) == 0 || d.Handled()[typ] != "" })
 }
-
-// Doubts returns each change that may hide earlier claims from a consumer of Deliver, with advice.
-func (p Past) Doubts(now Way) map[string]string {
-	const undo = "undo the change, unless no earlier message can be redelivered, replayed or sent again"
-	doubts := make(map[string]string)
-	if was := p.lastWay(); was != nil && was.Leased != now.Leased {
-		doubts["it changes between transactional (New) and leased (NewLeased), whose claims are separate"] = undo
-	}
-	if was := p.lastWay(); was != nil && was.KeyChange(now.Key) != "" {
-		doubts[was.KeyChange(now.Key)] = undo + ", or the keys are the same"
-	}
-	for _, other := range p.formerReaders() {
-		doubts["it is new on a topic that consumer "+other+" has read"] = "if " + other + " was renamed, stop and give it its name back; if both are meant to run, ignore this"
-	}
-	return doubts
-}

@@ -1,6 +1,9 @@
 package deployment
 
 import (
+	"context"
+	"slices"
+
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/internal/destination"
 	"github.com/oncebox/oncebox/internal/engine/feedback"
@@ -33,4 +36,24 @@ func AbilitiesOf(connection broker.Connection) Abilities {
 	found.Fed, _ = connection.(feedback.Fed)
 	_, found.Queues = connection.(destination.Queues)
 	return found
+}
+
+// brokerOf returns what can be done for a consumer at the broker.
+func (r *Deployment) brokerOf(c *Consumer) Abilities {
+	if c.HasOwnSubscriber {
+		return Abilities{Pausable: ownSubscriber{}, Runs: true}
+	}
+	return r.Broker
+}
+
+// atBroker returns those of the consumers that read through the service's broker.
+func atBroker(consumers []*Consumer) []*Consumer {
+	return slices.DeleteFunc(slices.Clone(consumers), func(c *Consumer) bool { return c.HasOwnSubscriber })
+}
+
+// ownSubscriber stands for a subscriber of the program. The service takes no message from it during a pause.
+type ownSubscriber struct{}
+
+func (ownSubscriber) Backlog(context.Context, string) horizon.Backlog {
+	return horizon.Backlog{Limit: "the retention, or any other limit, of the broker that the program's subscriber reads"}
 }

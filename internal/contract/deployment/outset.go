@@ -95,7 +95,7 @@ func (r *Deployment) begin(ctx context.Context) error {
 	if err := r.refuseReplaced(state, all); err != nil {
 		return err
 	}
-	if r.follows = r.Broker.Pausable != nil; !r.follows {
+	if r.follows = r.Broker.Pausable != nil || len(r.Consumers) > 0 && len(atBroker(r.Consumers)) == 0; !r.follows {
 		return r.refusePaused(state)
 	}
 	if err := r.readAllDrops(ctx, r.Store, state); err != nil {
@@ -105,7 +105,7 @@ func (r *Deployment) begin(ctx context.Context) error {
 	var wait time.Duration
 	for _, one := range r.Consumers {
 		asking, cancel := context.WithTimeout(ctx, noticeWithin)
-		one.backlog = r.Broker.Pausable.Backlog(asking, one.Terms.Topic)
+		one.backlog = r.brokerOf(one).Pausable.Backlog(asking, one.Terms.Topic)
 		cancel()
 		wait = max(wait, one.announceRebuild(ctx, state, now))
 	}
@@ -123,7 +123,7 @@ func (r *Deployment) settleOutsets(ctx context.Context) (all contracts, now time
 	}
 	var wrong []error
 	for _, one := range r.Consumers {
-		if seen := all.of(one.Name).Seen(); r.Broker.Runs && !seen.IsZero() {
+		if seen := all.of(one.Name).Seen(); r.brokerOf(one).Runs && !seen.IsZero() {
 			one.caughtUp = time.Now().Add(min(now.Sub(seen), mostCatchUp))
 		}
 		err := r.decideOutset(ctx, all, one, now)
@@ -141,12 +141,12 @@ func (r *Deployment) settleOutsets(ctx context.Context) (all contracts, now time
 }
 
 var errNoLog = errors.New("this broker keeps no log of what was read, as Kafka, NATS and Postgres do: a new queue gets only new messages, " +
-	"and the client of a program's own loop decides where that begins")
+	"and a program's own loop or subscriber decides where that begins")
 
 // decideOutset stores the outset of a consumer, if it is new and asks for one.
 func (r *Deployment) decideOutset(ctx context.Context, all contracts, d *Consumer, now time.Time) (err error) {
 	asked, stored := d.Outset, all.outsets[d.Name]
-	log := r.Broker.Log
+	log := r.brokerOf(d).Log
 	_, observed := all.observers[d.Name]
 	hasRun := stored != nil || observed || all.of(d.Name).Last() != nil || all.of(d.Name).IsSigned()
 	// A service that has run on the backup before the restore was begun may have taken the group of a lost first start for an older one.

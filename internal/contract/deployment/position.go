@@ -35,6 +35,8 @@ const (
 
 // positions is what a process needs to keep the facts of its consumers.
 type positions struct {
+	consumers []*Consumer // those that read through the broker
+
 	broker  horizon.Watched // nil if it can't tell, or the store keeps no facts
 	process servicestate.Reader
 	began   sync.Once     // sets that time of process
@@ -67,13 +69,15 @@ const (
 // beginLooking takes the first look. Its failure stops no start: the subscribers wait for their broker.
 func (r *Deployment) beginLooking(ctx context.Context) {
 	p := &r.positions
-	p.broker = r.Broker.Watched
+	if p.consumers = atBroker(r.Consumers); len(p.consumers) > 0 {
+		p.broker = r.Broker.Watched
+	}
 	p.process.ID, p.due = rand.Text()[:8], make(chan reading, 1)
 	p.wanted, p.looked = make(chan struct{}, 1), bell.New()
 	p.asking = make(chan struct{}, 1)
 	p.process.Host, _ = os.Hostname() // it is only shown
 	if r.Broker.Log != nil {
-		r.look(ctx, r.Store, starting, reading{}, r.Consumers...)
+		r.look(ctx, r.Store, starting, reading{}, p.consumers...)
 	}
 	for _, one := range r.Consumers {
 		if role := one.links.known; p.broker != nil && r.Broker.Log == nil && (role.Answers || role.Events) {
@@ -106,9 +110,9 @@ func (r *Deployment) KeepPositions(ctx context.Context) {
 			deadline.Sleep(ctx, lookGap)
 			continue
 		}
-		facts := r.look(ctx, r.Apart, running, read, r.Consumers...)
+		facts := r.look(ctx, r.Apart, running, read, r.positions.consumers...)
 		busy, again = min(2*busy, servicestate.BusyEvery), nil
-		for _, one := range r.Consumers {
+		for _, one := range r.positions.consumers {
 			fact := facts[one.Name]
 			if !fact.IsIdle() || len(fact.Readers) > 1 || busy <= 4*time.Second { // others may have started with this one
 				again = time.After(busy)
@@ -204,7 +208,7 @@ func (r *Deployment) lookAt(ctx context.Context, st *roles.Store, why occasion, 
 	}
 	r.positions.began.Do(func() { r.positions.process.Began = now })
 	look, process := servicestate.Look{At: now, Paused: c.Gate.IsClosed()}, r.positions.process
-	process.Beats = why == running && c == r.Consumers[0]
+	process.Beats = why == running && c == r.positions.consumers[0]
 	seen, isSame := all.of(c.Name).Seen(), fact.Topic == c.Terms.Topic && fact.Group == c.Terms.Group
 	switch {
 	case !isSame, why == starting && fact.IsOutdatedBy(seen):

@@ -47,10 +47,10 @@ func (r *Deployment) SignOff(ctx context.Context) {
 	if r.server.on.ID() != "" { // only this process can look for its last commits
 		_ = r.followServer(last, cmp.Or(r.Apart, r.Store), func() {})
 	}
-	looked := r.look(last, r.Apart, stopped, reading{}, r.Consumers...)
+	looked := r.look(last, r.Apart, stopped, reading{}, r.positions.consumers...)
 	r.amend(context.WithoutCancel(ctx), noticeWithin, func(ctx context.Context, all contracts, now time.Time) error {
 		err := r.changeOwn(ctx, all, func(c *contract.Contract, w *Consumer) { c.Stop(w.Terms, now) })
-		for _, one := range r.Consumers {
+		for _, one := range r.positions.consumers {
 			if _, has := looked[one.Name]; !has && r.positions.broker != nil { // without its broker too, or it would pass for silent
 				_, _, _ = servicestate.StandingOf(one.Name).Change(ctx, r.Apart, func(f *servicestate.Standing) error { f.SetReader(r.positions.process, false); return nil })
 			}

@@ -46,7 +46,7 @@ func (r *Deployment) checkConsumers(ctx context.Context, on servicestate.Incarna
 	for _, consumer := range r.Consumers {
 		check := consumerCheck{r: r, c: consumer, st: on.Pin(r.Store), on: on, isNew: isNew, began: time.Now()}
 		checking.Go(func() {
-			if consumer.Admission.AwaitLeft(ctx) && (r.Broker.Positioned == nil || check.repeat(ctx, seats)) {
+			if consumer.Admission.AwaitLeft(ctx) && (r.brokerOf(consumer).Positioned == nil || check.repeat(ctx, seats)) {
 				consumer.checkedOn.Store(&on)
 				consumer.Admission.Grant()
 			}

@@ -52,7 +52,7 @@ func (r *Deployment) rewindAll(ctx context.Context) error {
 		return nil
 	}
 	var wrong []error
-	for _, one := range r.Consumers {
+	for _, one := range atBroker(r.Consumers) {
 		if one.SharesGroup && !r.replay.isOpen {
 			continue
 		}

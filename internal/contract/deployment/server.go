@@ -43,7 +43,7 @@ func (r *Deployment) MeetServer(ctx context.Context) error {
 	}
 	r.server.answer.Process = rand.Text()[:8]
 	for _, consumer := range r.Consumers {
-		if r.Broker.Positioned != nil {
+		if r.brokerOf(consumer).Positioned != nil {
 			r.server.answer.Rereads = append(r.server.answer.Rereads, consumer.Name)
 		}
 	}
@@ -76,7 +76,7 @@ func (r *Deployment) followServer(ctx context.Context, st *roles.Store, beforeCh
 func (r *Deployment) admit(ctx context.Context, st *roles.Store, on servicestate.Incarnation) error {
 	s, fence := &r.server, r.Store.Fence
 	for _, consumer := range r.Consumers {
-		consumer.revoke(r.Broker.Log != nil)
+		consumer.revoke(r.brokerOf(consumer).Log != nil)
 	}
 	now, err := st.Clock.Now(ctx)
 	if err != nil {

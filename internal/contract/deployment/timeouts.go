@@ -82,7 +82,7 @@ func (r *Deployment) HasFinished(ctx context.Context, c *Consumer, wait handle.W
 	if c.Admission.IsRevoked() {
 		return false, true
 	}
-	if r.Broker.Log == nil && c.Intake == nil {
+	if r.brokerOf(c).Log == nil && c.Intake == nil {
 		return false, c.Gate.IsCatchingUp() || time.Now().Before(c.caughtUp)
 	}
 	if finished, _ = last.fact.HasFinished(wait.Began, wait.Deadline); finished {
