@@ -130,7 +130,10 @@ func TestOutbox_WhatAHandlerReturnsIsSentOnceAndFoundByAConsumer(t *testing.T) {
 	})
 	handler.AddMiddleware(b.consumer(b.db.Pool, nil).Middleware)
 	running(t, router)
-	for range 3 { // the producer sends it three times
+	first := order("1")
+	orders.messages <- first
+	<-first.Nacked() // while a probe passes the router's decorators
+	for range 3 {    // the producer sends it three times
 		in := order("1")
 		in.Metadata.Set(middleware.CorrelationIDMetadataKey, "correlation")
 		in.Metadata.Set("traceparent", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")

@@ -39,7 +39,7 @@ var (
 	core = &layer{
 		name: "core", servers: "postgres nats",
 		packages: `. broker/... dedup/... migrations internal/... store store/internal/... store/memory store/storetest store/postgres/internal/...
-			consumer consumer/internal/... consumer/loop consumer/nats outbox outbox/sink/jetstream saga health`,
+			consumer consumer/internal/... consumer/loop/... consumer/nats outbox outbox/sink/jetstream saga health`,
 	}
 	repo = &layer{ // it runs for every change
 		name: "repo", packages: "test/repo test/layers", programs: []programs.Program{programs.Git},
@@ -155,7 +155,7 @@ var writtenFor = map[string]map[string]string{
 	"internal/engine/...":           {"test/service/guards": "Test", "consumer": "Test", "consumer/httpguard": "Test"},
 	ofTheLifecycle:                  {"test/service/lifecycle": "Test", "test/random/world": "Test"},
 	"consumer/deliver.go":           {"test/libraries/databases/existing": "Test", "test/service/guards": "Test"},
-	"consumer/loop":                 {"test/libraries/databases/existing": "Test", "test/service/guards": "Test", "test/random/world": "TestWorld_"},
+	"consumer/loop/...":             {"test/libraries/databases/existing": "Test", "test/service/guards": "Test", "test/random/world": "TestWorld_"},
 	"consumer/consumertest":         {"test/service": "TestBilling_ TestPayments_", "cmd/internal/design/files": "TestMake_"},
 	"consumer/httpguard":            {"test/http/endpoints": "Test"},
 	"dedup/provider":                {"test/faults/crash": "TestPay_[^O]", "test/random/world": "TestWorld_", "test/random/histories/upgrades": "Test"},

@@ -63,14 +63,14 @@ var importers = map[string][]string{
 	// The engine has one door, and these are its entrances.
 	module + "/internal/engine/.": {".", "consumer/.", "consumer/httpguard", "consumer/webhook", "consumer/internal/flow", "jobs", "internal/msgtype", "internal/sagas/receiver"},
 
-	"github.com/ThreeDotsLabs/watermill": {".", "broker", "consumer", "outbox", "saga", "shards", "console", "internal/msgtype", "internal/rehearsal", "internal/sagas/ending", "internal/sagas/receiver", "internal/testing"},
+	"github.com/ThreeDotsLabs/watermill": {".", "broker", "consumer", "outbox", "saga", "shards", "console", "internal/wiring", "internal/msgtype", "internal/rehearsal", "internal/sagas/ending", "internal/sagas/receiver", "internal/testing"},
 	"github.com/jackc/pgx/v5": {
 		".", "broker/.", "broker/sqlqueue", "store/postgres", "migrations", "consumer/consumertest", "consumer/sqlqueue", "shards", "doctor", "metrics", "cmd",
 		"internal/namespace", "internal/pgshared/beside", "internal/pgshared/lookout", "internal/pgshared/streams", "internal/testing",
 	},
-	"github.com/nats-io/nats.go":                              {"broker/nats", "consumer/nats", "outbox/sink/jetstream", "cmd"},
-	"github.com/rabbitmq/amqp091-go":                          {"broker/amqp", "consumer/amqp", "outbox/sink/amqp", "cmd"},
-	"github.com/twmb/franz-go":                                {"broker/kafka", "consumer/kafka", "outbox/sink/kafka", "cmd"},
+	"github.com/nats-io/nats.go":                              {"broker/nats", "consumer/nats", "consumer/loop/natsloop", "outbox/sink/jetstream", "cmd"},
+	"github.com/rabbitmq/amqp091-go":                          {"broker/amqp", "consumer/amqp", "consumer/loop/amqploop", "outbox/sink/amqp", "cmd"},
+	"github.com/twmb/franz-go":                                {"broker/kafka", "consumer/kafka", "consumer/loop/kafkaloop", "outbox/sink/kafka", "cmd"},
 	"github.com/prometheus/client_golang":                     {".", "metrics"},
 	"github.com/prometheus/client_golang/prometheus/promhttp": nil, // its tests need a module of 39 MB
 	"github.com/prometheus/common":                            {"."},

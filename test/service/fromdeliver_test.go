@@ -14,19 +14,18 @@ import (
 	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/client"
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
-// delivers starts a loop of "billing" that gets one order, and returns its warnings.
+// delivers starts "billing" without a service, gives it one order, and returns its warnings and refusals.
 func (b *bed) delivers(config consumer.Config, leased bool, order string) string {
 	b.t.Helper()
 	st, err := postgres.New(b.db.Pool, postgres.Config{Schema: b.db.Schema})
 	require.NoError(b.t, err)
 	var log lines
 	config.Name, config.Logger = "billing", slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	var loop interface {
-		Deliver(ctx context.Context, d consumer.Delivery, handle func(context.Context) error) error
-	}
+	var loop consumer.Protector
 	if leased {
 		loop, err = consumer.NewLeased(st, consumer.LeasedConfig{Config: config, Recovery: consumer.Manual()})
 	} else {
@@ -34,7 +33,9 @@ func (b *bed) delivers(config consumer.Config, leased bool, order string) string
 	}
 	require.NoError(b.t, err)
 	sent := consumer.Delivery{Topic: "orders", ID: order, Payload: fmt.Appendf(nil, `{"order_id":%q,"cents":1}`, order)}
-	require.NoError(b.t, loop.Deliver(b.t.Context(), sent, func(context.Context) error { return nil }))
+	if err := client.Once(b.t.Context(), loop, sent, func(context.Context) error { return nil }); err != nil {
+		require.Contains(b.t, log.String(), "consumer is refused", err)
+	}
 	return log.String()
 }
 
@@ -87,7 +88,7 @@ func TestDeliver_ThatHasOnlyObservedPassesItsClaimsToAService(t *testing.T) {
 	require.NotContains(t, b.log.String(), "differs")
 }
 
-func TestDeliver_IsWarnedWhenItReturnsFromAServiceWithOtherKeys(t *testing.T) {
+func TestDeliver_ReturnsFromAServiceWithOtherKeysToItsOwn(t *testing.T) {
 	former := consumer.Config{Key: consumer.JSONFields("order_id")}
 	for says, key := range map[string]consumer.Keyer{"was made from its types": nil, "was MessageUUID()": consumer.MessageUUID()} {
 		t.Run(says, func(t *testing.T) {
@@ -96,8 +97,8 @@ func TestDeliver_IsWarnedWhenItReturnsFromAServiceWithOtherKeys(t *testing.T) {
 			s := b.deploy(b.accepted(billsOrders, keyed(key)))
 			s = s.then(billsOrders, bills[OrderPaid]("OrderPaid"), keyed(key)) // the loop is history
 			require.NoError(t, s.stop())
-			require.Contains(t, b.delivers(former, false, "o2"), says)
-			require.Empty(t, b.delivers(former, false, "o3"))
+			require.Contains(t, b.delivers(consumer.Config{Key: consumer.JSONFields("cents")}, false, "o2"), says)
+			require.Empty(t, b.delivers(former, false, "o3"), "a rollback")
 		})
 	}
 }

@@ -51,7 +51,7 @@ func withReleases(m *testing.M) error {
 	if err != nil {
 		return err
 	}
-	if len(commits) <= withOurRules {
+	if len(commits) <= withDeliver {
 		return fmt.Errorf("RELEASES has only %v, and must begin with the first release", commits)
 	}
 	scratch, err := os.MkdirTemp("", "layouts")
@@ -62,6 +62,9 @@ func withReleases(m *testing.M) error {
 		files := slices.Concat(forAll, forTheOthers)
 		if position < withServices {
 			files = slices.Concat(forAll, forTheOldest)
+		}
+		if position == withDeliver {
+			files = append(files, "testdata/deliver_test.go")
 		}
 		releases = append(releases, released{commit, position, sync.OnceValues(func() (string, error) {
 			return child.BuildWith(context.Background(), commit, filepath.Join(scratch, commit), files...)

@@ -35,6 +35,7 @@ const (
 	withReferences = 1 // in calls to providers
 	withServices   = 2 // and with deferral, encryption, and other stores than Postgres
 	withOurRules   = 4 // of reading messages
+	withDeliver    = 6 // of a consumer itself, which no later release has
 )
 
 // backend has the roles of all stores.

@@ -52,7 +52,8 @@ func repeating(t *testing.T, st consumer.LeasedStore, mode dedup.Mode) (*consume
 	return leased, &log
 }
 
-// publishing returns a message as a router gives it to a handler that was added with a topic to publish to.
+// publishing returns a message as a router gives it to a handler that was added with a topic to publish to. The handler has no name,
+// since a consumer keeps its refusals from the code around a named one.
 func publishing(t *testing.T, id string) *message.Message {
 	t.Helper()
 	broker := gochannel.NewGoChannel(gochannel.Config{Persistent: true}, watermill.NopLogger{})
@@ -62,7 +63,7 @@ func publishing(t *testing.T, id string) *message.Message {
 	var given context.Context
 	running, stop := context.WithCancel(t.Context())
 	defer stop()
-	router.AddHandler("pay", "orders", broker, "paid", broker, func(msg *message.Message) ([]*message.Message, error) {
+	router.AddHandler("", "orders", broker, "paid", nil, func(msg *message.Message) ([]*message.Message, error) {
 		given = context.WithoutCancel(msg.Context())
 		stop()
 		return nil, nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/repair"
+	"github.com/oncebox/oncebox/internal/testing/client"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 )
@@ -95,7 +96,7 @@ var firstOrder = consumer.Delivery{Topic: "orders", ID: "o1"}
 
 func TestHalfMoved_AWriteThatWaitsForTheHandlersOwnLockIsNotRepeated(t *testing.T) {
 	onEachStore(t, func(t *testing.T, h halfMoved) {
-		require.NoError(t, h.consumer(t).Deliver(t.Context(), firstOrder, func(ctx context.Context) error {
+		require.NoError(t, client.Deliver(t.Context(), h.consumer(t), firstOrder, func(ctx context.Context) error {
 			return errors.Join(h.lock(ctx), h.credit(context.Background()))
 		}))
 		h.namesTheCause(t)
@@ -108,14 +109,14 @@ func TestHalfMoved_NorIsOneOfABatch(t *testing.T) {
 		handle := func(ctx context.Context) error { return errors.Join(h.lock(ctx), h.credit(context.Background())) }
 		batch := consumer.NewBatch(t.Context(), nil, []*message.Message{message.NewMessage("o1", nil), message.NewMessage("o2", nil)})
 		_, _ = billing.Middleware(func(msg *message.Message) ([]*message.Message, error) { return nil, handle(msg.Context()) })(batch)
-		require.NoError(t, billing.Deliver(t.Context(), firstOrder, handle))
+		require.NoError(t, client.Deliver(t.Context(), billing, firstOrder, handle))
 		h.namesTheCause(t)
 	})
 }
 
 func TestHalfMoved_NorIsOneThatGivesUpBeforeTheHandler(t *testing.T) {
 	onEachStore(t, func(t *testing.T, h halfMoved) {
-		require.NoError(t, h.consumer(t).Deliver(t.Context(), firstOrder, func(ctx context.Context) error {
+		require.NoError(t, client.Deliver(t.Context(), h.consumer(t), firstOrder, func(ctx context.Context) error {
 			if err := h.lock(ctx); err != nil {
 				return err
 			}
@@ -130,7 +131,7 @@ func TestHalfMoved_NorIsOneThatGivesUpBeforeTheHandler(t *testing.T) {
 func TestHalfMoved_AHandlerThatOnlyHangsIsRetried(t *testing.T) {
 	onEachStore(t, func(t *testing.T, h halfMoved) {
 		runs := 0
-		require.NoError(t, h.consumer(t).Deliver(t.Context(), firstOrder, func(ctx context.Context) error {
+		require.NoError(t, client.Deliver(t.Context(), h.consumer(t), firstOrder, func(ctx context.Context) error {
 			if runs++; runs > 1 {
 				return nil
 			}

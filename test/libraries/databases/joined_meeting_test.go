@@ -17,6 +17,7 @@ import (
 
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
+	"github.com/oncebox/oncebox/internal/testing/client"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -127,12 +128,12 @@ func TestJoined_AWriteThatItsEndedContextHasStoppedDoesNotCommitTheClaim(t *test
 			_ = insert(ctx, j.db, "second")
 			return nil
 		}
-		require.ErrorIs(t, billing.Deliver(ctx, firstOrder, func(ctx context.Context) error {
+		require.ErrorIs(t, client.Deliver(ctx, billing, firstOrder, func(ctx context.Context) error {
 			stop()
 			<-ctx.Done()
 			return handle(ctx)
 		}), context.Canceled)
-		require.NoError(t, billing.Deliver(t.Context(), firstOrder, handle))
+		require.NoError(t, client.Deliver(t.Context(), billing, firstOrder, handle))
 		j.has("first", "second")
 	})
 }
@@ -153,13 +154,13 @@ func TestJoined_AFailedHandlerLeavesNoLockOfItsSession(t *testing.T) {
 func TestJoined_InObserveModeIsThePool(t *testing.T) {
 	onEachDriver(t, func(t *testing.T, j *joined) {
 		billing := j.consumer(consumer.Config{Mode: dedup.Observe})
-		require.ErrorIs(t, billing.Deliver(t.Context(), firstOrder, func(ctx context.Context) error {
+		require.ErrorIs(t, client.Once(t.Context(), billing, firstOrder, func(ctx context.Context) error {
 			strict := &sql.TxOptions{Isolation: sql.LevelSerializable}
 			require.NoError(t, inOwn(ctx, j.db, strict, func(tx *sql.Tx) error { return insert(ctx, tx, "has failed") }))
 			return io.EOF
 		}), io.EOF)
 		runs := 0
-		require.ErrorIs(t, billing.Deliver(t.Context(), firstOrder, func(ctx context.Context) error {
+		require.ErrorIs(t, client.Once(t.Context(), billing, firstOrder, func(ctx context.Context) error {
 			runs++
 			require.Equal(t, 1, runs, "a failed COMMIT is returned")
 			require.NoError(t, errorOf(postgres.SQLTxFrom(ctx)))
@@ -177,7 +178,7 @@ func TestJoined_ALeasedHandlersWriteOutsideOfItsSettlementIsRefusedUnlessItObser
 				Config: consumer.Config{Name: "paying", Key: consumer.MessageUUID(), Mode: mode, Logger: j.logger()}, Recovery: consumer.Manual(),
 			})
 			require.NoError(t, err)
-			require.NoError(t, paying.Deliver(t.Context(), consumer.Delivery{Topic: "invoices", ID: string(mode)}, func(outer context.Context) error {
+			require.NoError(t, client.Deliver(t.Context(), paying, consumer.Delivery{Topic: "invoices", ID: string(mode)}, func(outer context.Context) error {
 				require.NoError(t, j.db.QueryRowContext(outer, `SELECT 1`).Scan(new(int)))
 				refusal := insert(outer, j.db, "outside "+string(mode))
 				require.Equal(t, mode == dedup.Enforce, refusal != nil, "%v", refusal)

@@ -21,6 +21,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/testing/await"
+	"github.com/oncebox/oncebox/internal/testing/client"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
@@ -274,12 +275,12 @@ func TestJoinedPool_AWriteThatItsEndedContextHasStoppedDoesNotCommitTheClaim(t *
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	handle := func(ctx context.Context) error { _ = put(ctx, j.db, "o1"); return nil }
-	require.Error(t, billing.Deliver(ctx, firstOrder, func(ctx context.Context) error {
+	require.Error(t, client.Deliver(ctx, billing, firstOrder, func(ctx context.Context) error {
 		stop()
 		<-ctx.Done()
 		return handle(ctx)
 	}))
-	require.NoError(t, billing.Deliver(t.Context(), firstOrder, handle))
+	require.NoError(t, client.Deliver(t.Context(), billing, firstOrder, handle))
 	j.has("o1")
 }
 
@@ -349,7 +350,7 @@ func TestJoinedPool_ALeasedHandlerWritesInItsSettlementOrIsRefused(t *testing.T)
 	j := onPgxPool(t)
 	paying, err := consumer.NewLeased(j.st, consumer.LeasedConfig{Config: consumer.Config{Name: "paying", Key: consumer.MessageUUID()}, Recovery: consumer.Manual()})
 	require.NoError(t, err)
-	require.NoError(t, paying.Deliver(t.Context(), consumer.Delivery{Topic: "invoices", ID: "1"}, func(outer context.Context) error {
+	require.NoError(t, client.Deliver(t.Context(), paying, consumer.Delivery{Topic: "invoices", ID: "1"}, func(outer context.Context) error {
 		require.ErrorContains(t, put(outer, j.db, "wrong"), "outside of its settlement")
 		return consumer.Settle(outer, func(own context.Context) error { return put(own, j.db, "right") })
 	}))

@@ -18,6 +18,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/testing/await"
+	"github.com/oncebox/oncebox/internal/testing/client"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/libraries/databases/internal/sqlc/onpgx"
@@ -118,7 +119,7 @@ func (l *locking) deliver(config consumer.Config, id string, handle func(context
 	config.Name, config.Key, config.NackDelay, config.Logger = "billing", consumer.MessageUUID(), time.Millisecond, slog.New(slog.DiscardHandler)
 	billing, err := consumer.New(l.st, config)
 	require.NoError(l.t, err)
-	return billing.Deliver(l.t.Context(), consumer.Delivery{Topic: "orders", ID: id}, handle)
+	return client.Deliver(l.t.Context(), billing, consumer.Delivery{Topic: "orders", ID: id}, handle)
 }
 
 func keyOf(n int) dedup.Key { return dedup.Key{Scope: dedup.Global, ID: fmt.Sprint(n)} }

@@ -26,6 +26,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/engine"
 	"github.com/oncebox/oncebox/internal/testing/await"
+	"github.com/oncebox/oncebox/internal/testing/client"
 	"github.com/oncebox/oncebox/store"
 	"github.com/oncebox/oncebox/store/postgres"
 )
@@ -186,7 +187,7 @@ func TestObserve_HoldsNoConnectionWhileItsHandlerIsOnThePool(t *testing.T) {
 		running.Add(many)
 		for n := range many {
 			all.Go(func() error {
-				return billing.Deliver(t.Context(), numbered(n), func(ctx context.Context) error {
+				return client.Once(t.Context(), billing, numbered(n), func(ctx context.Context) error {
 					o.own(ctx) // as a service does
 					err := errors.Join(o.note(ctx), o.publish(ctx), o.note(ctx))
 					running.Done()
@@ -205,16 +206,16 @@ func TestObserve_ClaimsOnlyAfterASuccessAndEnforceSkipsThat(t *testing.T) {
 	observeOnEach(t, 4, func(t *testing.T, o *observing) {
 		billing := o.consumer(consumer.Config{})
 		failing := func(ctx context.Context) error { return errors.Join(o.publish(ctx), io.EOF) }
-		require.ErrorIs(t, billing.Deliver(t.Context(), numbered(0), failing), io.EOF)
-		require.NoError(t, billing.Deliver(t.Context(), numbered(1), func(context.Context) error {
+		require.ErrorIs(t, client.Once(t.Context(), billing, numbered(0), failing), io.EOF)
+		require.NoError(t, client.Once(t.Context(), billing, numbered(1), func(context.Context) error {
 			require.Zero(t, o.rows(o.schema+".inbox"))
-			return billing.Deliver(t.Context(), numbered(1), o.note)
+			return client.Once(t.Context(), billing, numbered(1), o.note)
 		}))
-		require.ErrorIs(t, billing.Deliver(t.Context(), numbered(1), failing), io.EOF)
+		require.ErrorIs(t, client.Once(t.Context(), billing, numbered(1), failing), io.EOF)
 		require.Equal(t, map[string]int{"replay": 2}, o.seen)
 		require.Zero(t, o.rows(o.schema+".outbox"))
 		for range 25 {
-			require.NoError(t, billing.Deliver(t.Context(), numbered(1), func(ctx context.Context) error { return o.read(ctx, `SELECT 1`) }))
+			require.NoError(t, client.Once(t.Context(), billing, numbered(1), func(ctx context.Context) error { return o.read(ctx, `SELECT 1`) }))
 		}
 		require.NotContains(t, o.logged(), "handler")
 
@@ -222,9 +223,9 @@ func TestObserve_ClaimsOnlyAfterASuccessAndEnforceSkipsThat(t *testing.T) {
 		for _, sent := range []time.Time{{}, time.Now(), time.Unix(time.Now().UnixMilli(), 0)} {
 			again := numbered(1)
 			again.Sent = sent
-			require.NoError(t, enforcing.Deliver(t.Context(), again, o.note))
+			require.NoError(t, client.Deliver(t.Context(), enforcing, again, o.note))
 		}
-		require.NoError(t, enforcing.Deliver(t.Context(), numbered(0), o.note))
+		require.NoError(t, client.Deliver(t.Context(), enforcing, numbered(0), o.note))
 		require.Equal(t, 2, o.rows("notes"))
 	})
 }
@@ -233,7 +234,7 @@ func TestObserve_AHandlerThatUsesItsTransactionCommitsWithTheClaim(t *testing.T)
 	observeOnEach(t, 1, func(t *testing.T, o *observing) {
 		billing := o.consumer(consumer.Config{})
 		for _, result := range []error{io.EOF, nil} {
-			require.ErrorIs(t, billing.Deliver(t.Context(), numbered(1), func(ctx context.Context) error {
+			require.ErrorIs(t, client.Once(t.Context(), billing, numbered(1), func(ctx context.Context) error {
 				require.NoError(t, errors.Join(o.publish(ctx), o.own(ctx)(ctx, note), o.note(ctx), o.publish(ctx)))
 				return result
 			}), result)
@@ -241,7 +242,7 @@ func TestObserve_AHandlerThatUsesItsTransactionCommitsWithTheClaim(t *testing.T)
 		require.Equal(t, []int{2, 2, 1}, []int{o.rows("notes"), o.rows(o.schema + ".outbox"), o.rows(o.schema + ".inbox")})
 
 		runs := 0
-		require.Error(t, billing.Deliver(t.Context(), numbered(2), func(ctx context.Context) error {
+		require.Error(t, client.Once(t.Context(), billing, numbered(2), func(ctx context.Context) error {
 			runs++
 			require.Error(t, o.own(ctx)(ctx, note+`; SELECT pg_terminate_backend(pg_backend_pid())`))
 			return nil
@@ -258,12 +259,12 @@ func TestObserve_RunsOnceWithoutItsTables(t *testing.T) {
 		o.admin(`ALTER SCHEMA ` + o.schema + ` RENAME TO gone_` + o.schema)
 		defer o.admin(`ALTER SCHEMA gone_` + o.schema + ` RENAME TO ` + o.schema)
 		inOwn := func(ctx context.Context) error { return o.own(ctx)(ctx, note) }
-		require.NoError(t, billing.Deliver(t.Context(), numbered(1), o.note))
-		require.NoError(t, billing.Deliver(t.Context(), numbered(2), inOwn))
+		require.NoError(t, client.Once(t.Context(), billing, numbered(1), o.note))
+		require.NoError(t, client.Once(t.Context(), billing, numbered(2), inOwn))
 		require.Equal(t, 1, strings.Count(o.logged(), "observe mode can't use the store"))
-		require.NoError(t, paying.Deliver(t.Context(), numbered(3), func(ctx context.Context) error { return consumer.Settle(ctx, inOwn) }))
+		require.NoError(t, client.Once(t.Context(), paying, numbered(3), func(ctx context.Context) error { return consumer.Settle(ctx, inOwn) }))
 		require.Equal(t, []int{3, 3}, []int{o.rows("notes"), o.counted("infrastructure")})
-		require.Error(t, billing.Deliver(t.Context(), numbered(4), o.publish), "an event is not lost in silence")
+		require.Error(t, client.Once(t.Context(), billing, numbered(4), o.publish), "an event is not lost in silence")
 	})
 }
 
@@ -272,7 +273,7 @@ func TestObserve_GoesOnBesideAFullPool(t *testing.T) {
 		billing, runs := o.consumer(consumer.Config{}), 0
 		_, end := o.begin(t.Context(), false)
 		for n := range 20 {
-			require.NoError(t, billing.Deliver(t.Context(), numbered(n), func(context.Context) error { runs++; return nil }))
+			require.NoError(t, client.Once(t.Context(), billing, numbered(n), func(context.Context) error { runs++; return nil }))
 		}
 		require.NoError(t, end(false))
 		require.Equal(t, []int{20, 20}, []int{runs, o.counted("infrastructure")})
@@ -285,7 +286,7 @@ func TestObserve_RunsWhatHasNoKey(t *testing.T) {
 			Key:   consumer.KeyFunc(func(*message.Message) (dedup.Key, error) { panic("no key") }),
 			Stamp: func(*message.Message) time.Time { panic("no time") },
 		})
-		require.NoError(t, billing.Deliver(t.Context(), numbered(1), o.note))
+		require.NoError(t, client.Once(t.Context(), billing, numbered(1), o.note))
 		require.NoError(t, errorOf(billing.Do(t.Context(), dedup.Key{}, o.note)))
 		require.Equal(t, []int{2, 2}, []int{o.rows("notes"), o.counted("invalid_key")})
 	})
@@ -294,7 +295,7 @@ func TestObserve_RunsWhatHasNoKey(t *testing.T) {
 func TestObserve_OnlyTellsOfHandlerTimeout(t *testing.T) {
 	observeOnEach(t, 1, func(t *testing.T, o *observing) {
 		billing := o.consumer(consumer.Config{HandlerTimeout: 50 * time.Millisecond})
-		require.NoError(t, billing.Deliver(t.Context(), numbered(1), func(ctx context.Context) error {
+		require.NoError(t, client.Once(t.Context(), billing, numbered(1), func(ctx context.Context) error {
 			require.NoError(t, o.own(ctx)(ctx, note))
 			await.True(t, patience, time.Millisecond, func() bool { return strings.Contains(o.logged(), "longer than HandlerTimeout") }, "it is logged")
 			await.True(t, patience, 10*time.Millisecond, func() bool {
@@ -349,7 +350,7 @@ func TestObserve_TellsWhatEnforceRefuses(t *testing.T) {
 			billing := o.consumer(consumer.Config{})
 			for range 2 {
 				later = func() error { return nil }
-				require.NoError(t, billing.Deliver(t.Context(), numbered(int(number.Add(1))), c.handle), c.says)
+				require.NoError(t, client.Once(t.Context(), billing, numbered(int(number.Add(1))), c.handle), c.says)
 				require.NoError(t, later(), c.says)
 			}
 			if c.says == "" {
@@ -361,7 +362,7 @@ func TestObserve_TellsWhatEnforceRefuses(t *testing.T) {
 			require.Equal(t, []int{1, 2}, []int{strings.Count(o.logged(), "would refuse"), o.counted("refused")}, c.says)
 		}
 
-		require.NoError(t, o.consumer(consumer.Config{}).Deliver(t.Context(), numbered(0), func(context.Context) error { return o.note(context.Background()) }))
+		require.NoError(t, client.Once(t.Context(), o.consumer(consumer.Config{}), numbered(0), func(context.Context) error { return o.note(context.Background()) }))
 		require.Regexp(t, `Enforce would refuse this: the handler has run INSERT notes without its context.* consumer=billing`, o.logged())
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/testing/client"
 	"github.com/oncebox/oncebox/store/postgres"
 )
 
@@ -36,7 +37,7 @@ func TestDeliver_ACorrectHandlerNeverStopsTheWorld(t *testing.T) {
 	before := stopsOfTheWorld()
 	for i := range 150 {
 		id := fmt.Sprint(i)
-		require.NoError(t, billing.Deliver(t.Context(), consumer.Delivery{Topic: "orders", ID: id}, func(ctx context.Context) error {
+		require.NoError(t, client.Deliver(t.Context(), billing, consumer.Delivery{Topic: "orders", ID: id}, func(ctx context.Context) error {
 			var request errgroup.Group // as on a busy server
 			request.Go(func() error { return insert(t.Context(), db, "request"+id) })
 			return errors.Join(request.Wait(), insert(ctx, db, id))

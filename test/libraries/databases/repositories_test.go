@@ -17,6 +17,7 @@ import (
 	"gorm.io/gorm"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/internal/testing/client"
 	"github.com/oncebox/oncebox/internal/testing/pgtest"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/test/libraries/databases/internal/ent"
@@ -111,7 +112,7 @@ func TestJoined_ARepositoryThatTakesNoContextIsRefused(t *testing.T) {
 				bill := open(t, j.db, j.driver)
 				billing, err := consumer.New(j.st, consumer.Config{Name: "billing", Key: consumer.MessageUUID(), MaxAttempts: 1, Logger: j.logger()})
 				require.NoError(t, err)
-				require.NoError(t, billing.Deliver(t.Context(), consumer.Delivery{Topic: "orders", ID: "o1"}, func(ctx context.Context) error {
+				require.NoError(t, client.Deliver(t.Context(), billing, consumer.Delivery{Topic: "orders", ID: "o1"}, func(ctx context.Context) error {
 					return errors.Join(bill(ctx, order{"o1", 1}), bill(context.Background(), order{"o1 again", 1}))
 				}))
 				letters, err := j.st.Letters(t.Context(), "billing", 1)

@@ -118,7 +118,7 @@ func (s *shop) observe(t *testing.T) {
 	config.Mode = dedup.Observe
 	newsletter, err := consumer.New(s.store, config)
 	require.NoError(t, err)
-	c, msg := s.serve(t, newsletter), s.order()
+	c, msg := s.route(t, newsletter), s.order()
 	for range 2 {
 		require.True(t, c.acks(again(msg), returning(nil)))
 	}

@@ -152,8 +152,16 @@ func (c *counter) Close() error {
 	return nil
 }
 
-// serve runs a consumer in a router of Watermill, in the chain that is advised.
+// serve runs a consumer that enforces, and has it probe its publisher, for which it nacks the first message.
 func (s *shop) serve(t *testing.T, by consumer.Protector) *counter {
+	t.Helper()
+	c := s.route(t, by)
+	require.False(t, c.acks(s.order(), nil))
+	return c
+}
+
+// route runs a consumer in a router of Watermill, in the chain that is advised.
+func (s *shop) route(t *testing.T, by consumer.Protector) *counter {
 	t.Helper()
 	router, err := message.NewRouter(message.RouterConfig{}, s.Watermill())
 	require.NoError(t, err)

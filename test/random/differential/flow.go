@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -44,7 +43,7 @@ var flowOptions = []*option{
 	{part: part{name: "stale-versions", has: meetsOthers, excludes: acksEarly, needs: "versions"}, percent: 12, wire: func(w *wiring) {
 		// A service has the versions of its types. An unknown outcome applies its version, and so does a message that a
 		// processor inside the consumer ignores. The two types of commands race.
-		if w.whole != nil || slices.Contains([]string{"leased", "then-leased", "deliver-leased", "cqrs-middleware", "cqrs-commands"}, w.formName) {
+		if w.whole != nil || slices.Contains([]string{"leased", "then-leased", "cqrs-middleware", "cqrs-commands"}, w.formName) {
 			return
 		}
 		w.disordered = func(msg *message.Message) (string, int64, error) {
@@ -85,7 +84,6 @@ func deferring(s *service, group string, sub message.Subscriber) message.Subscri
 	var err error
 	switch {
 	case s.formName == "consumer-by-tenant", s.formName == "cqrs-commands": // no consumer has a subscription to itself
-	case strings.HasPrefix(s.formName, "deliver"): // it retries by itself
 	case s.formName == "leased":
 		sub, err = s.leased(group).Defer(sub, s.deferConfig())
 	case group == "orders":

@@ -123,18 +123,6 @@ var forms = []*option{
 		s.addHandler("billing", within(s.inside, s.settling("billing"))).AddMiddleware(s.leased("billing").Middleware)
 		return nil
 	}}),
-	formed("deliver", 8, 0, answersBroker|acksEarly|isInside, form{routes: billing, add: func(s *service) error {
-		s.addLoop(s.consumer("billing").Deliver, func(msg *message.Message) error { return s.handleAndSend(msg.Context(), "billing", msg) })
-		return nil
-	}}),
-	formed("deliver-leased", 3, 0, answersBroker|acksEarly|isInside, form{routes: billing, add: func(s *service) error {
-		settling := s.settling("billing")
-		s.addLoop(s.leased("billing").Deliver, func(msg *message.Message) error {
-			_, err := settling(msg)
-			return err
-		})
-		return nil
-	}}),
 	// Outer code that acks or drops messages would do so before the refusal.
 	formed("consumer-twice", 1, neverRuns, readsMessages, form{routes: billing, refusal: "around this handler twice|make a consumer for each", add: func(s *service) error {
 		c := s.consumer("billing")
@@ -199,22 +187,6 @@ func formed(name string, weight int, has, excludes trait, f form) *option {
 func addMiddleware(s *service) error {
 	s.addHandler("billing", s.handler("billing")).AddMiddleware(append([]message.HandlerMiddleware{s.consumer("billing").Middleware}, s.inside...)...)
 	return nil
-}
-
-// addLoop has the router stand for a client's own loop, which gives each run of handle the message as it came.
-func (s *service) addLoop(deliver func(context.Context, consumer.Delivery, func(context.Context) error) error, handle message.NoPublishHandlerFunc) {
-	s.router.AddConsumerHandler("billing", topic, s.subscriber("billing"), func(msg *message.Message) error {
-		delivery := consumer.Delivery{Topic: topic, ID: msg.UUID, Payload: msg.Payload, Metadata: msg.Metadata}
-		const sent = `SELECT max(created_at)::timestamptz FROM watermill_orders WHERE uuid = $1` // a client would have it with the message
-		if err := s.bed.pool.QueryRow(context.WithoutCancel(msg.Context()), sent, msg.UUID).Scan(&delivery.Sent); err != nil {
-			return err
-		}
-		return deliver(msg.Context(), delivery, func(ctx context.Context) error {
-			own := msg.Copy()
-			own.SetContext(ctx)
-			return handle(own)
-		})
-	})
 }
 
 func within(chain []message.HandlerMiddleware, handler message.HandlerFunc) message.HandlerFunc {

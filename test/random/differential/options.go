@@ -43,6 +43,7 @@ type wiring struct {
 	store                postgres.Config
 	consumer             consumer.Config
 	owners               bool // each owner has keys and entities of its own
+	lockKeys             bool
 	batch                int
 	slow                 time.Duration
 
@@ -135,7 +136,7 @@ var options = []*option{
 	{part: part{name: "store-retries"}, percent: 10, wire: func(w *wiring) { w.consumer.StoreRetries = 1 }},
 	{part: part{name: "wait"}, percent: 5, wire: func(w *wiring) { w.consumer.Wait = time.Second }},
 	{part: part{name: "tracer"}, percent: 5, wire: func(w *wiring) { w.consumer.Tracer = noop.NewTracerProvider().Tracer("shop") }},
-	{part: part{name: "lock-keys"}, percent: 10, wire: func(w *wiring) { w.consumer.Outbox.LockKeys = true }},
+	{part: part{name: "lock-keys"}, percent: 10, wire: func(w *wiring) { w.lockKeys = true }},
 	{part: part{name: "passes-through", excludes: readsMessages}, percent: 50, wire: func(w *wiring) { w.promise("OuterCodePassesThrough") }},
 	{part: part{name: "leaves-no-state", excludes: leavesState}, percent: 60, wire: func(w *wiring) { w.promise("HandlerLeavesNoState") }},
 

@@ -70,7 +70,7 @@ func (t *trial) start(ctx context.Context) (*service, error) {
 		s.launch(ctx, s.whole(s))
 		return s, nil
 	}
-	s.publisher = outbox.NewPublisherWith(s.store, s.config("").Outbox)
+	s.publisher = outbox.NewPublisherWith(s.store, s.outboxConfig())
 	if s.router, err = message.NewRouter(message.RouterConfig{CloseTimeout: patience}, t.watch); err != nil {
 		return s, err
 	}
@@ -170,9 +170,12 @@ func (s *service) connect(ctx context.Context) (err error) {
 
 func (s *service) config(name string) consumer.Config {
 	config := s.wiring.consumer
-	config.Name, config.Logger, config.OnEvent = name, slog.New(slog.DiscardHandler), s.watch.event
-	config.Outbox.Key = func(_ string, event *message.Message) string { return event.Metadata.Get("key") }
+	config.Name, config.Logger, config.OnEvent = name, slog.New(withheld{slog.DiscardHandler, s.watch}), s.watch.event
 	return config
+}
+
+func (s *service) outboxConfig() outbox.Config {
+	return outbox.Config{LockKeys: s.lockKeys, Key: func(_ string, event *message.Message) string { return event.Metadata.Get("key") }}
 }
 
 func (s *service) consumer(name string) *consumer.Consumer {

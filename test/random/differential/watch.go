@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -47,6 +48,25 @@ func (w *watch) Error(_ string, err error, fields watermill.LogFields) {
 	defer w.mu.Unlock()
 	w.last = err
 	w.count(fmt.Sprintf("%v was nacked by %v", id, fields["handler_name"]), mostNacks)
+}
+
+// withheld is the log of a consumer, which has the errors that it keeps from the router.
+type withheld struct {
+	slog.Handler
+	to *watch
+}
+
+func (withheld) Enabled(context.Context, slog.Level) bool { return true }
+
+func (l withheld) Handle(_ context.Context, record slog.Record) error {
+	for attr := range record.Attrs {
+		if attr.Key == "cause" && record.Message == "message waits, and uses no attempt" {
+			l.to.mu.Lock()
+			l.to.last = errors.New(attr.Value.String())
+			l.to.mu.Unlock()
+		}
+	}
+	return nil
 }
 
 // event counts a failed delivery, since the router logs none that was cancelled.

@@ -16,7 +16,7 @@ import (
 func (w *world) noteLetter(r reader, l letter) {
 	class, message := l.Letter.Class, lineOf(r.name, l.Letter.MessageID)
 	switch {
-	case !l.intent.holds || w.isLoop(r):
+	case !l.intent.holds || w.isLoop(r) || w.isRouted(r):
 		w.ledger.passable[message] = lettersArePassed
 	case class == dedup.ClassExpired || class == dedup.ClassKeyReused:
 		w.ledger.passable[message] = keyHoldsNothing

@@ -2,25 +2,33 @@ package world
 
 import (
 	"context"
+	"maps"
 	"time"
 
+	"github.com/ThreeDotsLabs/watermill/message"
+
+	"github.com/oncebox/oncebox"
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/consumer/loop"
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/deadline"
+	"github.com/oncebox/oncebox/internal/testing/client"
 	"github.com/oncebox/oncebox/jobs"
 	"github.com/oncebox/oncebox/store/postgres"
 	"github.com/oncebox/oncebox/test/random/world/site"
 )
 
-// isLoop reports whether a consumer is called by its own Deliver, without a service. It can't be paused.
+// isLoop reports whether a consumer is the middleware, without a service. It can't be paused.
 func (w *world) isLoop(r reader) bool {
 	return w.setup.Has("loops") && (r.name == "auditing" || r.name == "paying")
 }
 
 // readsItself reports whether the program's own client reads for a consumer. The operator then rewinds it after a restore.
-func (w *world) readsItself(r reader) bool { return w.isLoop(r) || w.setup.Has("fed") }
+func (w *world) readsItself(r reader) bool { return w.isLoop(r) || w.isRouted(r) || w.setup.Has("fed") }
+
+// isRouted reports whether a consumer is a handler on the program's router, with a subscriber of the program's own.
+func (w *world) isRouted(r reader) bool { return w.setup.Has("routed") && r.name == "auditing" }
 
 // connectFeed gives a process the broker of docs/existing.md, if the site asks for it. The site's own broker only lends its sink.
 func (w *world) connectFeed(p *process) (disconnect func()) {
@@ -51,33 +59,27 @@ func (s service[Tx]) read(ctx context.Context, r reader, deliver func(consumer.D
 	}
 }
 
-type deliverer interface {
-	Deliver(ctx context.Context, delivery consumer.Delivery, handle func(context.Context) error) error
-}
-
 func (s service[Tx]) loop(ctx context.Context, r reader) error {
 	made := s.auditing
 	if r.name == "paying" {
 		made = s.paying
 	}
-	once, handle, err := made(consumer.Config{Name: r.name, Logger: s.world.logger()})
+	once, handle, err := made(consumer.Config{Name: r.name, Beside: []string{"billing", "billing-2", "mailer"}, Logger: s.world.logger()})
 	if err == nil {
 		s.read(ctx, r, func(delivery consumer.Delivery) error {
-			return once.Deliver(ctx, delivery, func(ctx context.Context) error { return handle(ctx, idIn(delivery.Payload)) })
+			return client.Deliver(ctx, once, delivery, func(ctx context.Context) error { return handle(ctx, idIn(delivery.Payload)) })
 		})
 	}
 	return err
 }
 
-func (s service[Tx]) auditing(config consumer.Config) (_ deliverer, handle func(context.Context, string) error, err error) {
-	config.Key = consumer.JSONFields("ID")
-	config.Fingerprint, err = consumer.JSONFingerprint(dedup.Schema{Action: "audit", Fields: []dedup.Field{{Name: "Cents"}}})
-	check(err)
+func (s service[Tx]) auditing(config consumer.Config) (_ consumer.Protector, handle func(context.Context, string) error, err error) {
+	config.Key, config.Fingerprint = consumer.JSONFields("ID"), sameAudit()
 	once, err := consumer.New(s.store(), config)
 	return once, func(ctx context.Context, id string) error { return s.bookInClaim(ctx, config.Name, id) }, err
 }
 
-func (s service[Tx]) paying(config consumer.Config) (_ deliverer, handle func(context.Context, string) error, err error) {
+func (s service[Tx]) paying(config consumer.Config) (_ consumer.Protector, handle func(context.Context, string) error, err error) {
 	leased := consumer.LeasedConfig{Config: config, Recovery: s.recoveryOfPaying()}
 	if leased.Key = consumer.JSONFields("Number"); s.world.setup.Has("message-ids") {
 		leased.Key = consumer.MessageUUID()
@@ -120,3 +122,48 @@ func (s service[Tx]) bookInClaim(ctx context.Context, effect, id string) (err er
 	check(err)
 	return s.book(ctx, tx.(Tx), effect, id)
 }
+
+func sameAudit() consumer.FingerprintFunc {
+	same, err := consumer.JSONFingerprint(dedup.Schema{Action: "audit", Fields: []dedup.Field{{Name: "Cents"}}})
+	check(err)
+	return same
+}
+
+// route adds a consumer as docs/watermill.md does.
+func (s service[Tx]) route(r reader) {
+	router := message.NewDefaultRouter(nil)
+	from := subscriber(func(ctx context.Context, deliver func(consumer.Delivery) error) { s.read(ctx, r, deliver) })
+	router.AddConsumerHandler(r.name, r.topic, s.Subscriber(r.name, from), func(msg *message.Message) error {
+		return s.bookInClaim(msg.Context(), r.name, idIn(msg.Payload))
+	}).AddMiddleware(s.Middleware(r.name, consumer.JSONFields("ID")))
+	s.Configure(func(c *oncebox.Settings) { c.Fingerprint = sameAudit() }, r.name)
+	s.Route(router)
+}
+
+// subscriber delivers one message at a time, and each again until it is acked, as watermill-kafka does.
+type subscriber func(ctx context.Context, deliver func(consumer.Delivery) error)
+
+func (read subscriber) Subscribe(ctx context.Context, _ string) (<-chan *message.Message, error) {
+	out := make(chan *message.Message)
+	go func() {
+		defer close(out)
+		read(ctx, func(delivery consumer.Delivery) error {
+			for ctx.Err() == nil {
+				msg := message.NewMessageWithContext(ctx, delivery.ID, delivery.Payload)
+				maps.Copy(msg.Metadata, delivery.Metadata)
+				consumer.WithStamp(msg, delivery.Sent, "")
+				out <- msg
+				select {
+				case <-msg.Acked():
+					return nil
+				case <-msg.Nacked():
+				case <-ctx.Done():
+				}
+			}
+			return ctx.Err()
+		})
+	}()
+	return out, nil
+}
+
+func (subscriber) Close() error { return nil }

@@ -101,7 +101,7 @@ func (w *world) readers(of program) (all []reader) {
 	add(!of.replaced, "shop", topicOrders, "billing")
 	add(of.rebuilt, "shop", topicOrders, "billing-2")
 	add(of.mailer, "shop", topicOrders, "mailer")
-	add(w.setup.Has("loops"), "shop", topicOrders, "auditing")
+	add(w.setup.HasAny("loops", "routed"), "shop", topicOrders, "auditing")
 	add(w.setup.Has("reminders"), "shop", topicReminders, "reminding")
 	add(w.setup.Has("paying"), "payments", topicInvoices, "paying")
 	add(mentions(w.story, "request") || mentions(w.story, "hook"), "shop", topicNotes, "noting")
@@ -157,6 +157,8 @@ func newService[Tx any](w *world, db *database, p *process, on oncebox.Database[
 		case w.homes[one.service] != db:
 		case w.isLoop(one):
 			s.Go(func(ctx context.Context) error { return s.loop(ctx, one) })
+		case w.isRouted(one):
+			s.route(one)
 		default:
 			s.subscribe(one)
 			s.Configure(func(c *oncebox.Settings) { p.program.configure(c, one, db.number) }, one.name)

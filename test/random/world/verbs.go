@@ -45,14 +45,15 @@ const (
 //	forever                        the broker deletes nothing
 //	made-keys                      a handler makes the key of its event, by StableID
 //	message-ids                    the receiver of events takes their message IDs for keys
-//	loops                          "auditing" and "paying" are loops of the program's own, and the broker deletes nothing
+//	loops                          "auditing" and "paying" have the middleware without a service, and the broker deletes nothing
+//	routed                         "auditing" is a handler on the program's router and subscriber, and the broker deletes nothing
 //	fed                            loops of the program's own feed all consumers of each service, and the broker deletes nothing
 //	retention                      consumers state a Retention, so that claims are swept although the broker keeps messages for ever
 //	tenants                        each account is a tenant of the orders
 //	joined                         on real servers, handlers book through the handle of Joined
 var opening = verb{"open", 0, func(*world, step) {}, "mall", []string{
 	"50 paying", "50 manual reconciler", "25 reminders", "15 job", "40 payments-apart", "30 depot-apart", "40 forever", "40 made-keys message-ids",
-	"15 abandon retry-failure", "40 adyen paypal checkout-com gocardless", "20 pivot", "10 dues", "30 loops fed", "30 asks",
+	"15 abandon retry-failure", "40 adyen paypal checkout-com gocardless", "20 pivot", "10 dues", "36 loops fed routed", "30 asks",
 	"25 tenants", "40 joined", "30 retention",
 }}
 

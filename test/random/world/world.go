@@ -17,7 +17,7 @@ import (
 
 const (
 	day = 24 * time.Hour
-	// brokerKeeps is how long the broker keeps a message, unless the site has the word "forever", "loops" or "fed".
+	// brokerKeeps is how long the broker keeps a message, unless the site has the word "forever", "loops", "fed" or "routed".
 	brokerKeeps = 7 * day
 	// moment is the time between two steps. It is too short for a poll, so steps overlap with what they have caused.
 	moment = 300 * time.Millisecond
@@ -128,7 +128,7 @@ func (w *world) keeps() time.Duration {
 	if w.setup.Has("retention") {
 		w.program.retention = consumer.DefaultRetention
 	}
-	if w.setup.Has("forever") || w.omitted.lets(loopSeesNoLoss, w.setup.HasAny("loops", "fed")) {
+	if w.setup.Has("forever") || w.omitted.lets(loopSeesNoLoss, w.setup.HasAny("loops", "fed", "routed")) {
 		return 0
 	}
 	return brokerKeeps

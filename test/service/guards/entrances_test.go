@@ -76,6 +76,7 @@ var (
 		reuse: "a saga makes one command for each key", order: "a saga sends its next command only after the answer", types: "a saga names its commands exactly",
 		horizons: "a command that is older than its consumer's retention does not run",
 	}
+	ofRouters = map[guard]string{types: "its handler takes every message", contract: "TestRouted_RefusesAnotherKey"}
 	// ofCallers are the cells of what takes no messages.
 	ofCallers = map[guard]string{
 		renames: "the name of an endpoint or a job is under no contract yet", reuse: "its fingerprint is always the whole request, or the time of the run",
@@ -111,9 +112,11 @@ var entrances = []*entrance{
 	}},
 	{name: "a loop in front", covers: "consumer/loop", broker: ownLoop, add: feeding, send: publishing},
 	{name: "a loop in front, without deferral", broker: ownLoop, add: feeding, send: publishing, noDefer: true},
-	{name: "a client's own loop", broker: channels, add: looping, send: publishing, wired: true, except: map[guard]string{
-		brake:    "it retries one message until that is settled",
-		contract: "TestDeliver_ReportsItsTopics", renames: "it only warns", order: "it has no deferral, so it can't hold a key", types: "its handler takes bytes",
+	{name: "a router", covers: "Subscriber Middleware Route", broker: tables, add: routed(false), send: publishing, except: ofRouters},
+	{name: "a router with its subscriber", broker: channels, add: routed(true), send: publishing, except: ofRouters},
+	{name: "a leased router", covers: "MiddlewareLeased", broker: tables, add: routedLeased, send: publishing, except: ofRouters},
+	{name: "a processor", covers: "Processor", broker: tables, add: routedProcessor, send: publishing, except: map[guard]string{
+		types: "its marshaler chooses the handler, by the exact name", contract: "TestProcessor_KeepsTheClaimsOfItsHookAndRefusesOtherKeys",
 	}},
 	{name: "the middleware", broker: channels, add: routing, send: publishing, wired: true, except: map[guard]string{
 		brake:    "its subscriber is the program's own, which repeats one message until it is settled",
@@ -301,28 +304,62 @@ func processing(b *bed) {
 	b.s.Go(router.Run)
 }
 
-// looping reads with a client of its own, and calls Deliver. The service lends its store and its relay.
-func looping(b *bed) {
-	billing, err := consumer.New(b.s.Store(), consumer.Config{
-		Name: b.consumer, Key: consumer.JSONFields("id"), MaxAttempts: b.attempts, HandlerTimeout: b.timeout, Logger: b.logger(),
-		Tracer: sdktrace.NewTracerProvider().Tracer("test"),
-	})
-	require.NoError(b.t, err)
-	b.s.Go(func(ctx context.Context) error {
-		messages, err := b.on.(pubsub.Broker).Publisher.(message.Subscriber).Subscribe(ctx, b.orders)
-		if err != nil {
+// routed has a handler on the program's router, with the program's subscriber or the service's.
+func routed(hasOwnSubscriber bool) func(*bed) {
+	return func(b *bed) {
+		var from message.Subscriber
+		if hasOwnSubscriber {
+			from, _ = b.on.(pubsub.Broker).Subscriber("") // it can't fail
+		}
+		b.route(from, b.s.Middleware(b.consumer, consumer.JSONFields("id")), func(ctx context.Context, o Order) error {
+			tx, _ := postgres.TxFrom(ctx)
+			return b.handle(ctx, tx, o)
+		})
+	}
+}
+
+func routedLeased(b *bed) {
+	b.route(nil, b.s.MiddlewareLeased(b.consumer, consumer.JSONFields("id"), consumer.Manual()), func(ctx context.Context, o Order) error {
+		if _, err := b.call(ctx, o); err != nil {
 			return err
 		}
-		for m := range messages {
-			delivery := consumer.Delivery{Topic: b.orders, ID: m.UUID, Payload: m.Payload, Metadata: m.Metadata}
-			if billing.Deliver(ctx, delivery, func(ctx context.Context) error { return b.handleOwn(ctx, m.Payload) }) == nil {
-				m.Ack()
-			} else {
-				m.Nack()
+		return consumer.Settle(ctx, func(ctx context.Context) error {
+			tx, _ := postgres.TxFrom(ctx)
+			if b.pays {
+				return b.s.PublishTx(ctx, tx, b.invoices, o)
 			}
-		}
-		return nil
+			return b.book(ctx, tx, o)
+		})
 	})
+}
+
+func (b *bed) route(from message.Subscriber, protect message.HandlerMiddleware, handle func(context.Context, Order) error) {
+	router := message.NewDefaultRouter(watermill.NewSlogLogger(b.logger()))
+	router.AddConsumerHandler(b.consumer, b.orders, b.s.Subscriber(b.consumer, from), func(msg *message.Message) error {
+		var o Order
+		if err := json.Unmarshal(msg.Payload, &o); err != nil {
+			return err
+		}
+		return handle(msg.Context(), o)
+	}).AddMiddleware(protect)
+	if b.ordered {
+		b.s.Configure(func(c *oncebox.Settings) { c.Defer.OrderingKey = func(*message.Message) string { return "account" } }, b.consumer)
+	}
+	b.s.Route(router)
+}
+
+func routedProcessor(b *bed) {
+	router := message.NewDefaultRouter(watermill.NewSlogLogger(b.logger()))
+	events, err := cqrs.NewEventProcessorWithConfig(router, oncebox.Processor(b.s, cqrs.EventProcessorConfig{
+		Marshaler:              cqrs.JSONMarshaler{GenerateName: cqrs.StructName},
+		GenerateSubscribeTopic: func(cqrs.EventProcessorGenerateSubscribeTopicParams) (string, error) { return b.orders, nil },
+	}))
+	require.NoError(b.t, err)
+	require.NoError(b.t, events.AddHandlers(cqrs.NewEventHandler(b.consumer, func(ctx context.Context, o *Order) error {
+		tx, _ := postgres.TxFrom(ctx)
+		return b.handle(ctx, tx, *o)
+	})))
+	b.s.Route(router)
 }
 
 // routing has a router of the program's own. The service lends its store and its relay.

@@ -46,7 +46,7 @@ func sources(t *testing.T) map[string]string {
 
 // noEntrances are the other functions of a service. Those of sagas that take messages add a consumer, as Handle does.
 // The broker of package consumertest serves only tests.
-const noEntrances = `AddSaga Await Backend CancelTx Configure Describe Encode Go Handler Performer PublishTx Request Run SagaAnswers Send Serve
+const noEntrances = `AddSaga Await Backend CancelTx Configure Describe Encode Go Handler Performer Publisher PublishTx Request Run SagaAnswers Send Serve
 	Step Store consumer/consumertest`
 
 var (

@@ -11,6 +11,9 @@ import (
 	"github.com/oncebox/oncebox/store"
 )
 
+// deliverOrders is set in the release whose consumers have a Deliver of their own.
+var deliverOrders func(t *testing.T, st backend)
+
 // TestStep is what a release with a service does.
 func TestStep(t *testing.T) {
 	var keys store.AEAD
@@ -38,6 +41,8 @@ func TestStep(t *testing.T) {
 			key = "evt-1"
 		}
 		require.Equal(t, []string{key, "ordinary"}, booked)
+	case "deliver":
+		deliverOrders(t, opened.st)
 	default:
 		t.Fatalf("there is no step %q", *stepFlag)
 	}

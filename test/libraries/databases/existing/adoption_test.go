@@ -91,7 +91,7 @@ func (a adopted) endsTheDoubling(t *testing.T, prepare func(*bed), variables ...
 
 func TestAdoption_OfAConsumerChangesAtMostTwentyLinesAndEndsTheDoubling(t *testing.T) {
 	t.Parallel()
-	for _, program := range []adopted{{"invoices", brokers.Kafka, invoices, "invoices", -1}, {"transfers", brokers.Kafka, transfers, "transfers", 1 << 30}} {
+	for _, program := range []adopted{{"invoices", brokers.Kafka, invoices, "invoices", -1}} {
 		t.Run(program.name, func(t *testing.T) {
 			t.Parallel()
 			added, removed := changedLines(t, program.name)

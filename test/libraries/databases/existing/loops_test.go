@@ -7,9 +7,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -19,6 +19,7 @@ import (
 	confluent "github.com/confluentinc/confluent-kafka-go/v2/kafka"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/segmentio/kafka-go"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -67,6 +68,12 @@ var clients = map[string]client{
 			kgo.SessionTimeout(back), kgo.HeartbeatInterval(back / 8), kgo.AutoCommitInterval(100 * time.Millisecond),
 		}, feed)
 	}},
+	"franz-go with workers": {brokers.Kafka, func(ctx context.Context, at brokers.Addresses, topic string, feed loops.Feed) error {
+		return loops.FranzGoWorkers(ctx, []kgo.Opt{
+			kgo.SeedBrokers(at.Kafka), kgo.ConsumerGroup(groupOf(topic)), kgo.ConsumeTopics(topic),
+			kgo.SessionTimeout(back), kgo.HeartbeatInterval(back / 8), kgo.AutoCommitInterval(100 * time.Millisecond),
+		}, feed)
+	}},
 	"confluent-kafka-go": {brokers.Kafka, func(ctx context.Context, at brokers.Addresses, topic string, feed loops.Feed) error {
 		return loops.Confluent(ctx, confluent.ConfigMap{
 			"bootstrap.servers": at.Kafka, "group.id": groupOf(topic),
@@ -83,7 +90,7 @@ var clients = map[string]client{
 		}
 		defer conn.Close()
 		js, _ := jetstream.New(conn) // it fails only for its options
-		durable, err := js.CreateOrUpdateConsumer(ctx, topic, jetstream.ConsumerConfig{Durable: brokers.Group, AckWait: back})
+		durable, err := js.CreateOrUpdateConsumer(ctx, topic, jetstream.ConsumerConfig{Durable: brokers.Group, AckWait: back, MaxAckPending: 1})
 		if err != nil {
 			return err
 		}
@@ -98,9 +105,7 @@ type job struct {
 	Loop, DSN, Topic      string
 	DiesBefore, DiesAfter bool
 	DiesOf                string
-	// Alone means that it has only a consumer, and no service.
-	Alone bool
-	At    brokers.Addresses
+	At                    brokers.Addresses
 }
 
 func TestMain(m *testing.M) {
@@ -117,18 +122,6 @@ func dieIf(it bool) {
 		_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
 		select {}
 	}
-}
-
-// alone gives a loop's messages to a consumer's own Deliver.
-type alone struct {
-	billing *consumer.Consumer
-	topic   string
-	bill    func(context.Context, *sql.Tx, []byte) error
-}
-
-func (a alone) Deliver(ctx context.Context, _ string, d consumer.Delivery) error {
-	d.Topic = a.topic
-	return a.billing.Deliver(ctx, d, func(ctx context.Context) error { return a.bill(ctx, nil, d.Payload) })
 }
 
 func (j job) run(ctx context.Context) error {
@@ -167,13 +160,6 @@ func (j job) run(ctx context.Context) error {
 		dieIf(j.DiesBefore && runs.Add(1) == 10 || order.ID == j.DiesOf)
 		return errors.Join(unread, err, outbox.Append(ctx, st, outbox.Message{Topic: j.Topic + "_invoices", Key: order.ID, Payload: payload}))
 	}
-	if j.Alone {
-		billing, err := consumer.New(st, config)
-		if err != nil {
-			return err
-		}
-		return clients[j.Loop].read(ctx, j.At, j.Topic, alone{billing, j.Topic, bill})
-	}
 	oncebox.Handle(s, "billing", j.Topic, bill)
 	s.Configure(func(c *oncebox.Settings) { c.Config = config })
 	s.Go(func(ctx context.Context) error {
@@ -199,18 +185,15 @@ func (b *bed) hasInvoices(count int) {
 
 func TestLoops_LoseAndDoubleNothingThroughDuplicatesPoisonAndKills(t *testing.T) {
 	t.Parallel()
-	all := []job{{Loop: "franz-go", Alone: true}, {Loop: "amqp091", Alone: true}, {Loop: "nats.go", Alone: true}}
 	for name := range clients {
-		all = append(all, job{Loop: name})
-	}
-	for _, one := range all {
-		t.Run(fmt.Sprint(one.Loop, "/alone=", one.Alone), func(t *testing.T) {
+		one := job{Loop: name}
+		t.Run(one.Loop, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t, clients[one.Loop].broker, invoices)
 			b.alsoMake("_invoices")
 			b.sendTwice(-1)
-			require.True(t, child.Killed(b.live(job{Loop: one.Loop, Alone: one.Alone, DiesBefore: true}).Wait()))
-			require.True(t, child.Killed(b.live(job{Loop: one.Loop, Alone: one.Alone, DiesAfter: true}).Wait()))
+			require.True(t, child.Killed(b.live(job{Loop: one.Loop, DiesBefore: true}).Wait()))
+			require.True(t, child.Killed(b.live(job{Loop: one.Loop, DiesAfter: true}).Wait()))
 			b.live(one)
 			b.drained()
 			b.until("the poison is a dead letter", func() bool {
@@ -219,18 +202,14 @@ func TestLoops_LoseAndDoubleNothingThroughDuplicatesPoisonAndKills(t *testing.T)
 			b.hasInvoices(orders - 1)
 
 			b.exec(`ALTER TABLE invoices DROP CONSTRAINT positive`)
-			if b.redrive(); one.Alone {
-				b.relay()
-			}
+			b.redrive()
 			b.until("the redriven order is billed", func() bool { return b.number(`SELECT count(*) FROM invoices`) >= orders })
 			b.published()
 			b.hasInvoices(orders)
 			events, err := b.broker.Read(t.Context(), b.topic+"_invoices")
 			require.NoError(t, err)
-			if !one.Alone { // its relay was killed too, and publishes at least once
-				slices.SortFunc(events, bytes.Compare)
-				events = slices.CompactFunc(events, bytes.Equal)
-			}
+			slices.SortFunc(events, bytes.Compare) // its relay was killed too, and publishes at least once
+			events = slices.CompactFunc(events, bytes.Equal)
 			require.Len(t, events, orders)
 		})
 	}
@@ -274,23 +253,10 @@ func (b *bed) redrive() {
 	require.NoError(b.t, err)
 }
 
-// relay runs one until the test ends.
-func (b *bed) relay() {
-	ctx, st := b.t.Context(), b.store()
-	b.exec(`UPDATE oncebox.outbox_delayed SET due_at = now()`) // a letter of oncebox's subscriber for NATS is kept back for minutes
-	sink, end, err := b.broker.Sink(ctx)
-	require.NoError(b.t, err)
-	relay, err := outbox.NewRelay(st, sink, outbox.RelayConfig{})
-	require.NoError(b.t, err)
-	var running sync.WaitGroup
-	running.Go(func() { _ = relay.Run(ctx) })
-	b.t.Cleanup(func() { running.Wait(); end() })
-}
-
 func TestLoops_AMessageThatKeepsKillingItsProcessBecomesALetter(t *testing.T) {
 	t.Parallel()
-	for _, one := range []job{{Loop: "amqp091", Alone: true}, {Loop: "amqp091"}, {Loop: "nats.go"}} { // NATS redelivers after the others
-		t.Run(fmt.Sprint(one.Loop, "/alone=", one.Alone), func(t *testing.T) {
+	for _, one := range []job{{Loop: "amqp091"}, {Loop: "nats.go"}} { // NATS redelivers after the others
+		t.Run(one.Loop, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t, clients[one.Loop].broker, invoices)
 			b.alsoMake("_invoices")
@@ -308,4 +274,40 @@ func TestLoops_AMessageThatKeepsKillingItsProcessBecomesALetter(t *testing.T) {
 			b.hasInvoices(orders - 1)
 		})
 	}
+}
+
+// feedOf is a loop's feed that gives each delivery to a function.
+type feedOf func(consumer.Delivery) error
+
+func (deliver feedOf) Deliver(_ context.Context, _ string, delivery consumer.Delivery) error {
+	return deliver(delivery)
+}
+
+func TestLoops_SkipNoRecordThatHasTheSizeOfAMarker(t *testing.T) {
+	t.Parallel()
+	b := setup(t, brokers.Kafka, invoices)
+	shortAvro := []byte{0, 0, 0, 0, 7, 2}
+	require.NoError(t, b.broker.Publish(t.Context(), b.topic, brokers.Message{Key: "1000", Payload: shortAvro}))
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	require.ErrorIs(t, clients["kafka-go"].read(ctx, b.at, b.topic, feedOf(func(delivery consumer.Delivery) error {
+		require.Equal(t, shortAvro, delivery.Payload)
+		return io.EOF
+	})), io.EOF)
+}
+
+func TestLoops_OnRabbitMQOneProcessReadsAndGetsHeadersAsText(t *testing.T) {
+	t.Parallel()
+	b := setup(t, brokers.RabbitMQ, invoices)
+	conn, err := amqp.Dial(b.at.RabbitMQ)
+	require.NoError(t, err)
+	defer conn.Close()
+	channel, err := conn.Channel()
+	require.NoError(t, err)
+	require.NoError(t, channel.Publish("", b.topic, false, false, amqp.Publishing{Headers: amqp.Table{"eventId": []byte("ev-1")}}))
+	require.ErrorIs(t, loops.AMQP(t.Context(), b.at.RabbitMQ, b.topic, feedOf(func(delivery consumer.Delivery) error {
+		require.Equal(t, "ev-1", delivery.Metadata["eventId"])
+		require.ErrorContains(t, loops.AMQP(t.Context(), b.at.RabbitMQ, b.topic, nil), "RESOURCE_LOCKED")
+		return io.EOF
+	})), io.EOF)
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/internal/repair"
 	"github.com/oncebox/oncebox/internal/roles"
+	redelivering "github.com/oncebox/oncebox/internal/testing/client"
 	"github.com/oncebox/oncebox/metrics"
 	"github.com/oncebox/oncebox/migrations"
 	"github.com/oncebox/oncebox/outbox"
@@ -33,7 +34,7 @@ import (
 func adopt(ctx context.Context, pool *sql.DB, listen string, read func(context.Context, *loop.Broker) error, edit func(*loop.Broker, *oncebox.Service[*sql.Tx])) error {
 	feed := &loop.Broker{Horizon: 14 * 24 * time.Hour} // how late a duplicate can come; Kafka's default
 	s := oncebox.New(oncebox.SQL(pool, postgres.Config{}), oncebox.Config{Broker: feed, Listen: listen})
-	db := s.Store().(*postgres.SQLStore).Joined() // give this to your repositories, in place of the pool
+	db := oncebox.JoinedSQL(s) // give this to your repositories, in place of the pool
 	bill := func(ctx context.Context, payload []byte) error {
 		var id string
 		err := db.QueryRowContext(ctx, `INSERT INTO invoices VALUES ($1::jsonb #>> '{order,id}', 100) RETURNING order_id`, string(payload)).Scan(&id)
@@ -49,8 +50,8 @@ func adopt(ctx context.Context, pool *sql.DB, listen string, read func(context.C
 	return s.Run(ctx)
 }
 
-func publishTo(feed *loop.Broker, brokers []string) (err error) {
-	feed.Sink, err = sink.New(sink.Config{Brokers: brokers, Partitioner: sink.HashPartitioner()}) // before Run
+func publishTo(ctx context.Context, feed *loop.Broker, brokers []string) (err error) {
+	feed.Sink, err = sink.NewTransactional(ctx, sink.Config{Brokers: brokers, Partitioner: sink.HashPartitioner()}) // before Run
 	return err
 }
 
@@ -78,8 +79,8 @@ func TestSteps_ObserveRunsTheDuplicatesThatEnforceThenSkips(t *testing.T) {
 	require.Equal(t, 2, b.number(`SELECT count(*) FROM invoices`))
 
 	run(func(feed *loop.Broker, s *oncebox.Service[*sql.Tx]) {
-		require.NoError(t, publishTo(feed, []string{b.at.Kafka}))
-		t.Cleanup(feed.Sink.(*sink.Sink).Close)
+		require.NoError(t, publishTo(t.Context(), feed, []string{b.at.Kafka}))
+		t.Cleanup(feed.Sink.(*sink.Transactional).Close)
 		s.Configure(func(c *oncebox.Settings) { c.Mode = "" })
 	}, "o1", "o2", "o2")
 	require.Equal(t, 3, b.number(`SELECT count(*) FROM invoices`))
@@ -88,7 +89,7 @@ func TestSteps_ObserveRunsTheDuplicatesThatEnforceThenSkips(t *testing.T) {
 	require.Len(t, events, 1)
 }
 
-// observe is the consumer without a service of docs/router.md.
+// observe is the consumer without a service of docs/watermill.md.
 func observe(ctx context.Context, st *postgres.SQLStore) (*consumer.Consumer, *metrics.Metrics, error) {
 	m, err := metrics.New(metrics.Config{}) // in Prometheus's default registry, which you serve
 	if err != nil {
@@ -118,7 +119,7 @@ func observe(ctx context.Context, st *postgres.SQLStore) (*consumer.Consumer, *m
 
 // withRelay is its relay.
 func withRelay(ctx context.Context, st *postgres.SQLStore, m *metrics.Metrics, brokers []string, loop func(context.Context) error) error {
-	to, err := sink.New(sink.Config{Brokers: brokers}) // TLS and SASL go into Options
+	to, err := sink.NewTransactional(ctx, sink.Config{Brokers: brokers}) // TLS and SASL go into Options
 	if err != nil {
 		return err
 	}
@@ -155,7 +156,7 @@ func TestAlone_ObserveCountsTheDuplicatesThatEnforceThenSkips(t *testing.T) {
 	deliverTwice := func(ctx context.Context, id string, publish bool) error {
 		payload, err := json.Marshal(map[string]any{"order_id": id, "cents": 100})
 		for range 2 {
-			err = errors.Join(err, billing.Deliver(ctx, consumer.Delivery{Topic: "orders", Payload: payload, Sent: time.Now()}, func(ctx context.Context) error {
+			err = errors.Join(err, redelivering.Deliver(ctx, billing, consumer.Delivery{Topic: "orders", Payload: payload, Sent: time.Now()}, func(ctx context.Context) error {
 				if _, err := st.Joined().ExecContext(ctx, `INSERT INTO invoices VALUES ($1, 100)`, id); err != nil || !publish {
 					return err
 				}

@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"log"
 	"time"
 
@@ -16,6 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncebox/oncebox/consumer"
+	"github.com/oncebox/oncebox/consumer/loop/amqploop"
+	"github.com/oncebox/oncebox/consumer/loop/kafkaloop"
+	"github.com/oncebox/oncebox/consumer/loop/natsloop"
 )
 
 // Feed is a *loop.Broker.
@@ -40,7 +42,8 @@ func KafkaGo(ctx context.Context, config kafka.ReaderConfig, feed Feed) error {
 		if err != nil {
 			return err
 		}
-		if len(m.Key) == 4 && len(m.Value) == 6 && bytes.HasPrefix(m.Value, []byte{0, 0}) {
+		isMarkerKey := bytes.Equal(m.Key, []byte{0, 0, 0, 0}) || bytes.Equal(m.Key, []byte{0, 0, 0, 1})
+		if isMarkerKey && len(m.Headers) == 0 && len(m.Value) == 6 && bytes.HasPrefix(m.Value, []byte{0, 0}) {
 			continue // the marker that ends a producer's transaction
 		}
 		d := consumer.Delivery{OrderingKey: string(m.Key), Payload: m.Value, Sent: m.Time, Metadata: map[string]string{}}
@@ -91,15 +94,46 @@ func FranzGo(ctx context.Context, options []kgo.Opt, feed Feed) error {
 		fetched := client.PollFetches(ctx)
 		fetched.EachError(func(_ string, _ int32, err error) { log.Print(err) }) // the client retries
 		for r := range fetched.RecordsAll() {
-			d := consumer.Delivery{OrderingKey: string(r.Key), Payload: r.Value, Sent: r.Timestamp, Metadata: map[string]string{}}
-			for _, h := range r.Headers {
-				d.Metadata[h.Key] = string(h.Value)
-			}
-			if err := feed.Deliver(ctx, "billing", d); err != nil {
+			if err := feed.Deliver(ctx, "billing", kafkaloop.Delivery(r)); err != nil {
 				return err
 			}
 			client.MarkCommitRecords(r)
 		}
+	}
+	return nil
+}
+
+// FranzGoWorkers is [FranzGo] with a worker for each key of a poll.
+func FranzGoWorkers(ctx context.Context, options []kgo.Opt, feed Feed) error {
+	client, err := kgo.NewClient(append(options, kgo.AutoCommitMarks(), kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	for ctx.Err() == nil {
+		fetched := client.PollRecords(ctx, 500)
+		fetched.EachError(func(_ string, _ int32, err error) { log.Print(err) }) // the client retries
+		byKey := make(map[string][]*kgo.Record)
+		for r := range fetched.RecordsAll() {
+			byKey[string(r.Key)] = append(byKey[string(r.Key)], r)
+		}
+		results := make(chan error, len(byKey))
+		for _, records := range byKey {
+			go func() {
+				var err error
+				for i := 0; i < len(records) && err == nil; i++ {
+					err = feed.Deliver(ctx, "billing", kafkaloop.Delivery(records[i]))
+				}
+				results <- err
+			}()
+		}
+		for range byKey {
+			err = errors.Join(err, <-results)
+		}
+		if err != nil {
+			return err
+		}
+		client.MarkCommitRecords(fetched.Records()...)
 	}
 	return nil
 }
@@ -115,6 +149,9 @@ func AMQP(ctx context.Context, url, queue string, feed Feed) error {
 	if err != nil {
 		return err
 	}
+	if _, err := channel.QueueDeclare(queue+".reader", false, false, true, false, nil); err != nil {
+		return err // the queue is exclusive, so one process reads, and the others try again
+	}
 	if err := channel.Qos(1, 0, false); err != nil {
 		return err
 	}
@@ -123,9 +160,9 @@ func AMQP(ctx context.Context, url, queue string, feed Feed) error {
 		return err
 	}
 	for m := range messages {
-		d := consumer.Delivery{ID: m.MessageId, Payload: m.Body, Sent: m.Timestamp, Metadata: map[string]string{"route": m.RoutingKey}}
-		for name, value := range m.Headers {
-			d.Metadata[name] = fmt.Sprint(value)
+		d, err := amqploop.Delivery(m)
+		if err != nil {
+			return err
 		}
 		if err := feed.Deliver(ctx, "billing", d); err != nil {
 			return err
@@ -139,6 +176,9 @@ func AMQP(ctx context.Context, url, queue string, feed Feed) error {
 
 // NATS needs a durable with explicit acks, on a connection that reconnects without a limit.
 func NATS(ctx context.Context, durable jetstream.Consumer, feed Feed) error {
+	if durable.CachedInfo().Config.MaxAckPending != 1 {
+		return errors.New("the durable needs MaxAckPending: 1, or two processes would change the order")
+	}
 	messages, err := durable.Messages(jetstream.PullMaxMessages(1))
 	if err != nil {
 		return err
@@ -149,13 +189,9 @@ func NATS(ctx context.Context, durable jetstream.Consumer, feed Feed) error {
 		if err != nil {
 			return err
 		}
-		about, err := m.Metadata()
+		d, err := natsloop.Delivery(m)
 		if err != nil {
 			return err
-		}
-		d := consumer.Delivery{Payload: m.Data(), Sent: about.Timestamp, Metadata: map[string]string{"subject": m.Subject()}}
-		for name := range m.Headers() {
-			d.Metadata[name] = m.Headers().Get(name)
 		}
 		if err := feed.Deliver(ctx, "billing", d); err != nil {
 			return err

@@ -41,7 +41,7 @@ func run(ctx context.Context) error {
 	}
 	feed := &loop.Broker{Horizon: 14 * 24 * time.Hour, Sink: to}
 	s := oncebox.New(oncebox.SQL(pool, store.Config{}), oncebox.Config{Broker: feed, Listen: os.Getenv("LISTEN")})
-	orm, err := gorm.Open(postgres.New(postgres.Config{Conn: s.Store().(*store.SQLStore).Joined()}))
+	orm, err := gorm.Open(postgres.New(postgres.Config{Conn: oncebox.JoinedSQL(s)}))
 	if err != nil {
 		return err
 	}

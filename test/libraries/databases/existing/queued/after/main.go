@@ -33,7 +33,7 @@ func run(ctx context.Context) error {
 	}
 	feed := &loop.Broker{Horizon: 7 * 24 * time.Hour}
 	s := oncebox.New(oncebox.Pool(pool, postgres.Config{}), oncebox.Config{Broker: feed, Listen: os.Getenv("LISTEN")})
-	queries := onpgx.New(s.Store().(*postgres.Store).Joined())
+	queries := onpgx.New(oncebox.Joined(s))
 	bill := func(ctx context.Context, _ pgx.Tx, payload []byte) error {
 		var order struct {
 			ID    string
