@@ -290,10 +290,15 @@ func TestLoops_SkipNoRecordThatHasTheSizeOfAMarker(t *testing.T) {
 	require.NoError(t, b.broker.Publish(t.Context(), b.topic, brokers.Message{Key: "1000", Payload: shortAvro}))
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	require.ErrorIs(t, clients["kafka-go"].read(ctx, b.at, b.topic, feedOf(func(delivery consumer.Delivery) error {
-		require.Equal(t, shortAvro, delivery.Payload)
-		return io.EOF
-	})), io.EOF)
+	var delivered []byte
+	require.NoError(t, loops.Again(ctx, func(ctx context.Context) error { // as on the page: a new group's coordinator may still be loading
+		return clients["kafka-go"].read(ctx, b.at, b.topic, feedOf(func(delivery consumer.Delivery) error {
+			delivered = delivery.Payload
+			cancel()
+			return io.EOF
+		}))
+	}))
+	require.Equal(t, shortAvro, delivered)
 }
 
 func TestLoops_OnRabbitMQOneProcessReadsAndGetsHeadersAsText(t *testing.T) {
