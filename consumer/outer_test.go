@@ -48,6 +48,7 @@ func (r *routed) run(first ...*message.Message) {
 func (r *routed) send(messages ...*message.Message) {
 	r.partition.Send(messages...)
 	time.Sleep(time.Minute)
+	synctest.Wait()
 }
 
 // poisonTopic counts what is published to it.

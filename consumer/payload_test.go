@@ -186,6 +186,7 @@ func TestKey_FromTheSubscribersContextOutlastsDeferralAndRedrive(t *testing.T) {
 					require.NoError(t, err)
 				}
 				time.Sleep(time.Minute)
+				synctest.Wait()
 				r.effects("1")
 				r.send(post)
 				require.Equal(t, 2, runs)
