@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"sync"
@@ -123,6 +124,12 @@ func changingSagas() []fact {
 				unit := b.take(claimOf(t, "1"))
 				for i := range 2 {
 					changed, err := b.Sagas.ChangeSaga(unit.Context(t.Context()), store.SagaLock{ID: id}, edit(nil))
+					// The change that stands has given up may still be on the server.
+					for b.Conflicts && commits && i == 0 && errors.Is(err, store.ErrConflict) {
+						_ = unit.Rollback(t.Context()) // the conflict has ended it
+						unit = b.take(claimOf(t, "1"))
+						changed, err = b.Sagas.ChangeSaga(unit.Context(t.Context()), store.SagaLock{ID: id}, edit(nil))
+					}
 					require.NoError(t, err)
 					require.EqualValues(t, i+2, changed.Version, "it sees what it has changed")
 				}
