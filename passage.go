@@ -66,9 +66,8 @@ var (
 	errNotAcked = errors.New("the router has nacked the message after its handler, as when a decorator fails; its log says why")
 	errDropped  = errors.New("middleware before the service's, or a decorator, has dropped events of the handler or not waited for the publisher: " +
 		"add code that filters events after the service's Middleware")
-	errDeduplicator = errors.New("Watermill's Deduplicator would drop the retries of a failed message: remove it, since the consumer skips duplicates")
-	errLostContext  = errors.New("middleware after the service's has replaced the message's context, which has the transaction: derive from it, or use CopyWithContext")
-	errNoClaim      = errors.New("its Middleware has got a message without a claim: add it only to the handler that has its Subscriber, " +
+	errLostContext = errors.New("middleware after the service's has replaced the message's context, which has the transaction: derive from it, or use CopyWithContext")
+	errNoClaim     = errors.New("its Middleware has got a message without a claim: add it only to the handler that has its Subscriber, " +
 		"and let middleware before it keep the message's context")
 )
 
@@ -182,8 +181,8 @@ func (p *passage) run(msg *message.Message, next message.HandlerFunc) (events []
 	inner.Metadata = msg.Metadata
 	events, err = next(inner)
 	switch own := p.own.Load(); {
-	case own == &errDeduplicator: // it has noted the message, and would drop a redelivery
-		return nil, dedup.Permanent(dedup.NoEffect(p.route.refuseWiring(errDeduplicator)))
+	case own == &wiring.ErrDeduplicator: // it has noted the message, and would drop a redelivery
+		return nil, dedup.Permanent(dedup.NoEffect(p.route.refuseWiring(wiring.ErrDeduplicator)))
 	case errors.Is(err, errLostContext):
 		return nil, dedup.NotNow(dedup.NoEffect(p.route.refuseWiring(errLostContext)))
 	case err != nil:
@@ -203,8 +202,8 @@ func (p *passage) runOnce(msg *message.Message, handler message.HandlerFunc) (ev
 	if !p.ran.Swap(true) {
 		p.own.Store(&errPanicked) // in case a Recoverer takes the panic
 		if p.route.hasDeduplicator() {
-			p.own.Store(&errDeduplicator)
-			return nil, errDeduplicator
+			p.own.Store(&wiring.ErrDeduplicator)
+			return nil, wiring.ErrDeduplicator
 		}
 		if events, err = handler(msg); err == nil {
 			p.own.Store(nil)

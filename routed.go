@@ -25,8 +25,9 @@ import (
 //		AddMiddleware(s.Middleware("billing", consumer.MessageUUID()))
 //	s.Route(router)
 //
-// from is the subscriber that the handler had. It must read the service's Broker, if there is one, and the service closes it. If from is nil,
-// the service reads its Broker itself, which adds lanes, batches, lag, and rewinds after a restore.
+// from is the subscriber that the handler had. It must read the service's Broker, if there is one, and the service closes it. Run refuses
+// an adapter of Watermill whose settings would lose messages. If from is nil, the service
+// reads its Broker itself, which adds lanes, batches, lag, and rewinds after a restore.
 func (s *Service[Tx]) Subscriber(name string, from message.Subscriber) message.Subscriber {
 	return s.addRoute(name, func(to *subscriber) error { return to.route.readFrom(from) })
 }
@@ -59,6 +60,7 @@ type route struct {
 	processor                    *msgtype.Processor
 	hasSubscriber, hasMiddleware bool
 	isShared                     bool // two handlers have subscribed
+	isLossy                      bool // from was refused, and must not subscribe
 	// doubt counts down the first messages from the program's subscriber, which does not say whether one has killed the last process.
 	doubt atomic.Int32
 	// hasDeduplicator looks at the stack of its first call, which the handler's middleware is on.
@@ -103,7 +105,7 @@ func newRoute(name string) *route {
 		return r.pass(ctx, msgtype.As[*message.Message](value))
 	}}}}
 	r.doubt.Store(leastDoubt)
-	r.hasDeduplicator = sync.OnceValue(func() bool { return wiring.IsCalledFrom("(*Deduplicator).Middleware") })
+	r.hasDeduplicator = sync.OnceValue(wiring.IsBehindDeduplicator)
 	return r
 }
 
@@ -113,8 +115,9 @@ func (r *route) readFrom(from message.Subscriber) error {
 	if _, isRoute := from.(*route); isRoute || r.hasSubscriber {
 		return errSharedRoute
 	}
-	r.from, r.hasSubscriber = from, true
-	return nil
+	unmet := wiring.CheckSubscriber(from)
+	r.from, r.hasSubscriber, r.isLossy = from, true, unmet != nil
+	return unmet
 }
 
 func (r *route) keyBy(key consumer.Keyer) error {
@@ -135,7 +138,7 @@ func (r *route) Subscribe(ctx context.Context, topic string) (<-chan *message.Me
 		return nil, mistake.Within(mistake.Consumer(r.of.name), errNotRouted)
 	}
 	r.isShared = r.in.Swap(in) != nil // an error would leave the router half started
-	if r.of.topic = topic; r.from != nil && !r.isShared {
+	if r.of.topic = topic; r.from != nil && !r.isShared && !r.isLossy {
 		r.subscribeEarly(ctx)
 	}
 	out := make(chan *message.Message)

@@ -23,6 +23,7 @@ import (
 	"github.com/oncebox/oncebox/internal/engine/feedback"
 	"github.com/oncebox/oncebox/internal/engine/retrier"
 	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/wiring"
 	"github.com/oncebox/oncebox/store"
 )
 
@@ -112,7 +113,7 @@ func (c DeferConfig) validate() error {
 // field of config. Closing the result closes sub.
 func (c *core) Defer(sub message.Subscriber, config DeferConfig) (message.Subscriber, error) {
 	config = config.withDefaults(sub)
-	wrong := []error{config.validate()}
+	wrong := []error{config.validate(), wiring.CheckSubscriber(sub)}
 	if sub == nil {
 		wrong = append(wrong, errors.New("subscriber: missing"))
 	}

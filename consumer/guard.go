@@ -133,6 +133,9 @@ func watch(next message.HandlerFunc) message.HandlerFunc {
 // transaction; in observe mode without an outbox the router publishes them.
 func (in *incoming) runGuarded(ctx context.Context, handler message.HandlerFunc) (_ []*message.Message, err error) {
 	c, msg, returned := in.of, in.msg, false
+	if c.isDeduplicated {
+		return nil, dedup.Permanent(dedup.NoEffect(wiring.ErrDeduplicator))
+	}
 	defer func() {
 		if returned || c.observes() || !bell.Closed(msg.Acked()) && !in.copiesAcked() {
 			return
@@ -192,6 +195,8 @@ func (in *incoming) refuseInnerRetry(ctx context.Context, tx store.Tracking, han
 	counting := &wiring.Retried{Context: ctx, Transaction: tx}
 	produced, err := in.runGuarded(counting, handler)
 	switch runs := counting.Runs.Load(); {
+	case counting.Deduplicated.Load() && !c.shared.InService(): // a service stops for it
+		return nil, dedup.Permanent(wiring.ErrDeduplicator)
 	case err == nil && counting.Tainted.Load():
 		return nil, engine.ErrRanTwice
 	case err == nil && runs > 1:

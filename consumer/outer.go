@@ -50,6 +50,7 @@ func (c *core) withhold(msg *message.Message, err error) (again bool, outcome er
 // shielding returns handle, whose blameless errors stay inside the consumer.
 func (c *core) shielding(handle message.HandlerFunc) message.HandlerFunc {
 	return func(msg *message.Message) (produced []*message.Message, err error) {
+		c.lookOutside.Do(func() { c.isDeduplicated = !c.shared.InService() && !c.observes() && wiring.IsBehindDeduplicator() })
 		for again := true; again; {
 			if produced, err = handle(msg); err == nil || !c.keepsBlameless(msg, err) {
 				break

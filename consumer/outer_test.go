@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -93,6 +94,40 @@ func TestOuterMiddleware_SeesOnlyFailuresOfTheMessage(t *testing.T) {
 				require.Contains(t, r.log.said(), "message waits, and uses no attempt")
 				r.send(message.NewMessage("faulty", nil))
 				require.Equal(t, 1, poison.count)
+			})
+		})
+	}
+}
+
+// notedKeys is a Deduplicator's repository without a goroutine.
+type notedKeys map[string]bool
+
+func (n notedKeys) IsDuplicate(_ context.Context, key string) (bool, error) {
+	wasNoted := n[key]
+	n[key] = true
+	return wasNoted, nil
+}
+
+func TestDeduplicator_MakesDeadLettersAndLosesNoRetry(t *testing.T) {
+	t.Parallel()
+	for name, isOutside := range map[string]bool{"before the consumer": true, "after it": false} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r, runs := newRouted(t, nil), 0
+				chain := []message.HandlerMiddleware{r.Middleware, (&middleware.Deduplicator{Repository: notedKeys{}}).Middleware}
+				if isOutside {
+					slices.Reverse(chain)
+				}
+				failsOnce := putting("o1", &runs, io.EOF)
+				r.router.AddConsumerHandler("billing", "orders", r.partition, func(msg *message.Message) error {
+					return failsOnce(msg.Context())
+				}).AddMiddleware(chain...)
+				r.run(message.NewMessage("o1", []byte("first")), message.NewMessage("o2", []byte("second")))
+				r.effects()
+				require.Len(t, r.letters(), 2)
+				for _, letter := range r.letters() {
+					require.Contains(t, letter.Reason, "Deduplicator would drop the retries")
+				}
 			})
 		})
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/oncebox/oncebox/broker"
 	"github.com/oncebox/oncebox/broker/internal/topics"
+	"github.com/oncebox/oncebox/internal/wiring"
 	"github.com/oncebox/oncebox/outbox"
 	sink "github.com/oncebox/oncebox/outbox/sink/watermill"
 )
@@ -64,6 +65,9 @@ func (c *connection) Subscribe(ctx context.Context, to broker.Subscription) (<-c
 	sub, err := c.config.Subscriber(to.Group)
 	if err != nil {
 		return nil, err
+	}
+	if unmet := wiring.CheckSubscriber(sub); unmet != nil {
+		return nil, errors.Join(unmet, sub.Close())
 	}
 	c.groups[to.Group] = sub
 	if to.Ordered {

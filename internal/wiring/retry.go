@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 	"github.com/ThreeDotsLabs/watermill/message/router/middleware"
@@ -20,6 +21,16 @@ type Retried struct {
 	Transaction interface{ Used() bool }
 	// Tainted is set if a run may have begun on what a failed one has left in the transaction.
 	Tainted atomic.Bool
+	// Deduplicated is set if Watermill's Deduplicator has looked at the message. It derives a context with a timeout, which calls Deadline.
+	Deduplicated atomic.Bool
+}
+
+// Deadline is that of the inner context.
+func (r *Retried) Deadline() (time.Time, bool) {
+	if IsCalledFrom("(*Deduplicator).IsDuplicate") {
+		r.Deduplicated.Store(true)
+	}
+	return r.Context.Deadline()
 }
 
 // Done is that of the inner context.

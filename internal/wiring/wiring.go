@@ -7,6 +7,7 @@ package wiring
 
 import (
 	"context"
+	"errors"
 	"path"
 	"reflect"
 	"runtime"
@@ -113,6 +114,12 @@ func AfterRouter(skip int) string {
 func IsCalledFrom(function string) bool {
 	return slices.ContainsFunc(callers(0), func(frame runtime.Frame) bool { return strings.Contains(frame.Function, function) })
 }
+
+// ErrDeduplicator is the reason why a handler behind Watermill's Deduplicator is refused.
+var ErrDeduplicator = errors.New("Watermill's Deduplicator would drop the retries of a failed message: remove it, since the consumer skips duplicates")
+
+// IsBehindDeduplicator reports whether that middleware is among the nearest callers.
+func IsBehindDeduplicator() bool { return IsCalledFrom("(*Deduplicator).Middleware") }
 
 // callers returns the stack without its own frame, that of its caller, and skip more.
 func callers(skip int) (stack []runtime.Frame) {

@@ -8,6 +8,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"io"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -181,8 +182,11 @@ func TestAdopted_InFifteenLinesARouterIsExactThroughDuplicatesPoisonAnOutageAndA
 			require.NoError(t, err)
 			c.connect(a)
 			t.Cleanup(func() { _ = errors.Join(a.publisher.Close(), a.db.Close()) })
+			log := new(lines)
 			start := func() *child.Process {
-				process, err := child.Start(child.Command(t.Context(), filepath.Join(built, "after"), "TOPIC="+a.topic, "DATABASE_URL="+a.dsn))
+				command := child.Command(t.Context(), filepath.Join(built, "after"), "TOPIC="+a.topic, "DATABASE_URL="+a.dsn)
+				command.Stderr = io.MultiWriter(os.Stderr, log)
+				process, err := child.Start(command)
 				require.NoError(t, err)
 				t.Cleanup(func() { process.End(syscall.SIGKILL) })
 				return process
@@ -205,7 +209,7 @@ func TestAdopted_InFifteenLinesARouterIsExactThroughDuplicatesPoisonAnOutageAndA
 			if name != "books" {
 				a.sendTwice(2*orders/3, orders)
 			}
-			time.Sleep(3 * time.Second) // the length of the outage
+			a.until("it has met the outage", func() bool { return strings.Contains(log.String(), "55000") }) // the SQLSTATE of a database that takes no connections
 			over()
 			a.until("the poison is a dead letter, and nothing waits", func() bool {
 				return a.number(`SELECT count(DISTINCT claim_id) FROM oncebox.dead_letter`) >= c.consumers && a.number(effects) >= c.consumers*(orders-1)

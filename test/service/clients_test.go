@@ -97,7 +97,7 @@ func watermillKafka(t *testing.T) broker.Broker {
 	t.Cleanup(func() { _ = publisher.Close() })
 	return pubsub.Broker{Publisher: publisher, Horizon: 14 * day, Subscriber: func(group string) (message.Subscriber, error) {
 		reading := wmkafka.DefaultSaramaSubscriberConfig()
-		reading.Consumer.Offsets.Initial = sarama.OffsetOldest
+		reading.Consumer.Offsets.Initial, reading.Consumer.IsolationLevel = sarama.OffsetOldest, sarama.ReadCommitted
 		return wmkafka.NewSubscriber(wmkafka.SubscriberConfig{
 			Brokers: addresses, ConsumerGroup: group, Unmarshaler: marshaler, OverwriteSaramaConfig: reading,
 		}, watermill.NopLogger{})

@@ -9,12 +9,16 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/internal/headers"
+	"github.com/oncebox/oncebox/internal/wiring"
 	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store"
 )
 
 // MetadataKey carries the ordering key, for marshalers that make a partition key of it.
 const MetadataKey = outbox.MetadataKey
+
+// ErrUnconfirmed means that a publisher returns before the broker has confirmed, so that messages could be lost.
+var ErrUnconfirmed = errors.New("publisher does not wait until the broker has confirmed")
 
 // Config is the configuration of a sink. The zero value is ready to use.
 type Config struct {
@@ -63,10 +67,8 @@ func New(publisher message.Publisher, config Config) (*Sink, error) {
 	if config.IsOutage == nil {
 		config.IsOutage = isAway
 	}
-	if !config.AllowUnconfirmed {
-		if err := checkConfirms(publisher); err != nil {
-			return nil, fmt.Errorf("new Watermill sink: %w", err)
-		}
+	if unmet := wiring.CheckPublisher(publisher); unmet != nil && !config.AllowUnconfirmed {
+		return nil, fmt.Errorf("new Watermill sink: %w: %w; if you have, set AllowUnconfirmed in the sink's Config, which is the Sink of a pubsub.Broker", ErrUnconfirmed, unmet)
 	}
 	return &Sink{publisher: publisher, config: config, turn: make(chan struct{}, 1)}, nil
 }

@@ -1,0 +1,203 @@
+//go:build !nokafka && !norabbitmq
+
+package service_test
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/IBM/sarama"
+	"github.com/ThreeDotsLabs/watermill"
+	wmamqp "github.com/ThreeDotsLabs/watermill-amqp/v3/pkg/amqp"
+	wmkafka "github.com/ThreeDotsLabs/watermill-kafka/v3/pkg/kafka"
+	wmnats "github.com/ThreeDotsLabs/watermill-nats/v2/pkg/nats"
+	wmsql "github.com/ThreeDotsLabs/watermill-sql/v4/pkg/sql"
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
+	natsgo "github.com/nats-io/nats.go"
+	"github.com/stretchr/testify/require"
+
+	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/broker/pubsub"
+	"github.com/oncebox/oncebox/consumer"
+)
+
+// subscriberMaker makes a subscriber of one of Watermill's adapters.
+type subscriberMaker func(*testing.T) (message.Subscriber, error)
+
+func kafkaAdapter(change func(*wmkafka.SubscriberConfig)) subscriberMaker {
+	return func(t *testing.T) (message.Subscriber, error) {
+		reading := wmkafka.DefaultSaramaSubscriberConfig()
+		reading.Consumer.Offsets.Initial, reading.Consumer.IsolationLevel = sarama.OffsetOldest, sarama.ReadCommitted
+		config := wmkafka.SubscriberConfig{
+			Brokers: strings.Split(server(t, "ONCEBOX_KAFKA_BROKERS"), ","), ConsumerGroup: "billing", Unmarshaler: wmkafka.DefaultMarshaler{}, OverwriteSaramaConfig: reading,
+		}
+		change(&config)
+		return wmkafka.NewSubscriber(config, nil)
+	}
+}
+
+func amqpAdapter(change func(*wmamqp.Config)) subscriberMaker {
+	return func(t *testing.T) (message.Subscriber, error) {
+		config := wmamqp.NewDurableQueueConfig(server(t, "ONCEBOX_AMQP_URL"))
+		change(&config)
+		return wmamqp.NewSubscriber(config, watermill.NopLogger{})
+	}
+}
+
+func natsAdapter(config wmnats.JetStreamConfig) subscriberMaker {
+	return func(t *testing.T) (message.Subscriber, error) {
+		return wmnats.NewSubscriber(wmnats.SubscriberConfig{URL: server(t, "ONCEBOX_NATS_URL"), JetStream: config}, nil)
+	}
+}
+
+func brokerDatabase(t *testing.T) wmsql.Beginner {
+	db := stdlib.OpenDB(*alone(t))
+	t.Cleanup(func() { _ = db.Close() })
+	return wmsql.BeginnerFromStdSQL(db)
+}
+
+// routedShop returns a service with one handler on a router of its own.
+func (b *bed) routedShop(from message.Subscriber, topic string, handle func(context.Context, *message.Message) error) *shop[pgx.Tx] {
+	config := b.config(nil)
+	config.NoRelay = true
+	s, router := open(b, b.database(), config), message.NewDefaultRouter(nil)
+	db := oncebox.Joined(s.Service)
+	router.AddConsumerHandler("billing", topic, s.Subscriber("billing", from), func(msg *message.Message) error {
+		_, err := db.Exec(msg.Context(), `INSERT INTO public.book (line) VALUES ($1)`, msg.UUID)
+		return errors.Join(err, handle(msg.Context(), msg))
+	}).AddMiddleware(s.Middleware("billing", consumer.MessageUUID()))
+	s.Route(router)
+	return s
+}
+
+func TestAdapters_ASubscriberThatWouldLoseMessagesIsRefused(t *testing.T) {
+	t.Parallel()
+	for remedy, makeSubscriber := range map[string]subscriberMaker{
+		"set ConsumerGroup": kafkaAdapter(func(c *wmkafka.SubscriberConfig) { c.ConsumerGroup = "" }),
+		"OffsetOldest": kafkaAdapter(func(c *wmkafka.SubscriberConfig) {
+			c.OverwriteSaramaConfig.Consumer.Offsets.Initial = sarama.OffsetNewest
+		}),
+		"ReadCommitted":    kafkaAdapter(func(c *wmkafka.SubscriberConfig) { c.OverwriteSaramaConfig = nil }),
+		"NoRequeueOnNack":  amqpAdapter(func(c *wmamqp.Config) { c.Consume.NoRequeueOnNack = true }),
+		"Queue.Durable":    amqpAdapter(func(c *wmamqp.Config) { c.Queue.Durable = false }),
+		"Queue.AutoDelete": amqpAdapter(func(c *wmamqp.Config) { c.Queue.AutoDelete = true }),
+		"Queue.Exclusive":  amqpAdapter(func(c *wmamqp.Config) { c.Queue.Exclusive = true }),
+		"enable JetStream": natsAdapter(wmnats.JetStreamConfig{Disabled: true}),
+		"ManualAck":        natsAdapter(wmnats.JetStreamConfig{SubscribeOptions: []natsgo.SubOpt{natsgo.AckExplicit()}}),
+		"AckNone":          natsAdapter(wmnats.JetStreamConfig{SubscribeOptions: []natsgo.SubOpt{natsgo.ManualAck(), natsgo.AckNone()}}),
+		"AckAll":           natsAdapter(wmnats.JetStreamConfig{SubscribeOptions: []natsgo.SubOpt{natsgo.ManualAck(), natsgo.AckAll()}}),
+		"MaxDeliver":       natsAdapter(wmnats.JetStreamConfig{SubscribeOptions: []natsgo.SubOpt{natsgo.MaxDeliver(3), natsgo.ManualAck()}}),
+		"SubscribeBatchSize": func(t *testing.T) (message.Subscriber, error) {
+			return wmsql.NewDelayedPostgreSQLSubscriber(brokerDatabase(t), wmsql.DelayedPostgreSQLSubscriberConfig{})
+		},
+	} {
+		t.Run(remedy, func(t *testing.T) {
+			b := setup(t)
+			lossy, err := makeSubscriber(t)
+			require.NoError(t, err)
+			t.Cleanup(func() { _ = lossy.Close() })
+			require.ErrorContains(t, b.routedShop(lossy, "orders", nil).try(), remedy, "on a router")
+
+			config := b.config(pubsub.Broker{Horizon: day, Subscriber: func(string) (message.Subscriber, error) { return makeSubscriber(t) }})
+			config.NoRelay = true
+			typed := open(b, b.database(), config)
+			oncebox.Handle(typed.Service, "shipping", "orders", notePlaced)
+			require.ErrorContains(t, typed.try(), remedy, "as a broker")
+
+			billing, err := consumer.New(typed.Store(), consumer.Config{Name: "billing", Key: consumer.MessageUUID()})
+			require.NoError(t, err)
+			_, err = billing.Defer(lossy, consumer.DeferConfig{OrderingKey: func(*message.Message) string { return "" }})
+			require.ErrorContains(t, err, remedy, "without a service")
+		})
+	}
+}
+
+func onTablesOfV4(schema wmsql.SchemaAdapter, offsets wmsql.OffsetsAdapter, group string) func(*testing.T, string) (message.Publisher, subscriberMaker) {
+	return func(t *testing.T, _ string) (message.Publisher, subscriberMaker) {
+		db := brokerDatabase(t)
+		publisher, err := wmsql.NewPublisher(db, wmsql.PublisherConfig{SchemaAdapter: schema, AutoInitializeSchema: true}, nil)
+		require.NoError(t, err)
+		return publisher, func(*testing.T) (message.Subscriber, error) {
+			return wmsql.NewSubscriber(db, wmsql.SubscriberConfig{
+				ConsumerGroup: group, SchemaAdapter: schema, OffsetsAdapter: offsets, InitializeSchema: true, PollInterval: 50 * time.Millisecond, ResendInterval: time.Millisecond,
+			}, nil)
+		}
+	}
+}
+
+func onPushDurable(t *testing.T, topic string) (message.Publisher, subscriberMaker) {
+	conn, err := natsgo.Connect(server(t, "ONCEBOX_NATS_URL"))
+	require.NoError(t, err)
+	t.Cleanup(conn.Close)
+	js, err := conn.JetStream()
+	require.NoError(t, err)
+	_, err = js.AddStream(&natsgo.StreamConfig{Name: topic})
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = js.DeleteStream(topic) })
+	_, err = js.AddConsumer(topic, &natsgo.ConsumerConfig{
+		Durable: "billing", DeliverSubject: natsgo.NewInbox(), AckPolicy: natsgo.AckExplicitPolicy, AckWait: 2 * time.Second, MaxAckPending: 1,
+	})
+	require.NoError(t, err)
+	publisher, err := wmnats.NewPublisher(wmnats.PublisherConfig{URL: conn.ConnectedUrl()}, nil)
+	require.NoError(t, err)
+	return publisher, natsAdapter(wmnats.JetStreamConfig{DurablePrefix: "billing", SubscribeOptions: []natsgo.SubOpt{natsgo.Bind(topic, "billing"), natsgo.ManualAck()}})
+}
+
+func TestAdapters_ARoutedHandlerKeepsCountAndOrderThroughCopiesAFailureAndARestart(t *testing.T) {
+	t.Parallel()
+	const orders = 12
+	for name, connect := range map[string]func(t *testing.T, topic string) (message.Publisher, subscriberMaker){
+		"watermill-sql v4":          onTablesOfV4(wmsql.DefaultPostgreSQLSchema{}, wmsql.DefaultPostgreSQLOffsetsAdapter{}, "billing"),
+		"watermill-sql v4, a queue": onTablesOfV4(wmsql.PostgreSQLQueueSchema{SubscribeBatchSize: 1}, wmsql.PostgreSQLQueueOffsetsAdapter{}, ""),
+		"watermill-nats":            onPushDurable,
+	} {
+		t.Run(name, func(t *testing.T) {
+			b, topic := setup(t), "orders_"+strings.ToLower(rand.Text()[:10])
+			publisher, makeSubscriber := connect(t, topic)
+			t.Cleanup(func() { _ = publisher.Close() })
+			var sent []string
+			for number := range orders {
+				sent = append(sent, fmt.Sprint("o", number))
+				for range 2 {
+					require.NoError(t, publisher.Publish(topic, message.NewMessage(sent[number], []byte("{}"))))
+				}
+			}
+			start := func(handle func(context.Context, *message.Message) error) *shop[pgx.Tx] {
+				from, err := makeSubscriber(t)
+				require.NoError(t, err)
+				s := b.routedShop(from, topic, handle)
+				s.start()
+				return s
+			}
+
+			var hasFailed, isInFlight atomic.Bool
+			first := start(func(ctx context.Context, msg *message.Message) error {
+				switch {
+				case msg.UUID == "o2" && !hasFailed.Swap(true):
+					return errors.New("not yet")
+				case msg.UUID == "o6":
+					isInFlight.Store(true)
+					<-ctx.Done()
+				}
+				return ctx.Err()
+			})
+			b.until("the seventh order runs", isInFlight.Load)
+			require.NoError(t, first.stop())
+			require.Equal(t, sent[:6], b.book())
+
+			second := start(func(context.Context, *message.Message) error { return nil })
+			b.until("all are booked", func() bool { return len(b.book()) >= orders })
+			second.await("billing duplicate", orders/2)
+			require.Equal(t, sent, b.book())
+			require.Empty(t, second.letters("billing"))
+		})
+	}
+}
