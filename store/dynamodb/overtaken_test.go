@@ -1,6 +1,8 @@
 package dynamodb_test
 
 import (
+	"errors"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -50,4 +52,25 @@ func TestOvertaken_ANewKeyIsCountedOnce(t *testing.T) {
 	busy, err := b.BusiestScopes(t.Context(), 1)
 	require.NoError(t, err)
 	require.Equal(t, 1, busy[0].Keys)
+}
+
+func TestOvertaken_ALetterThatComesAgainWhileItIsListedIsShown(t *testing.T) {
+	t.Parallel()
+	b := open(t, dynamodb.Config{})
+	other := b.another()
+	letter := store.DeadLetter{Consumer: billing, ClaimID: claimOf(t, "1").ID, Class: dedup.ClassPermanent, MessageID: "1"}
+	require.NoError(t, other.Quarantine(t.Context(), letter))
+	_, err := b.Letters(t.Context(), billing.Name, 10) // the first call also reads the layout
+	require.NoError(t, err)
+	comeAgain := sync.OnceValue(func() error { return other.Quarantine(t.Context(), letter) })
+	b.wire.Inject(func(asked dynamotest.Request) dynamotest.Fault {
+		if asked.Operation == "GetItem" {
+			_ = comeAgain() // checked below
+		}
+		return ""
+	})
+	letters, err := b.Letters(t.Context(), billing.Name, 10)
+	require.NoError(t, errors.Join(err, comeAgain()))
+	require.Len(t, letters, 1)
+	require.EqualValues(t, 2, letters[0].Seen)
 }

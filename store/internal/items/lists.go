@@ -12,7 +12,6 @@ import (
 
 	"github.com/oncebox/oncebox/dedup"
 	"github.com/oncebox/oncebox/store"
-	"github.com/oncebox/oncebox/store/internal/rules"
 )
 
 // Lists serve operators, reconcilers and erasure. No claim is decided by one, since they may lag.
@@ -135,24 +134,33 @@ func (s *Store) walk(ctx context.Context, list List, span Span, see func([]liste
 // readAtOnce is how many items of a list are read together.
 const readAtOnce = 100
 
-// visit is walk for the docs. It passes over an entry whose item is gone, or has left it.
+// visit is walk for the docs, each of which it shows once. It passes over an entry whose item is gone, or has moved on in the list or out of the span.
+// An item that has moved to a place which the walk has passed is shown at its former entry, as is a dead letter whose message has just come again.
 func visit[D any, P docOf[D]](ctx context.Context, s *Store, list List, span Span, see func(P) bool) error {
+	shown := make(map[Key]bool)
 	return s.walk(ctx, list, span, func(all []listed) (bool, error) {
 		for some := range slices.Chunk(all, min(max(span.Limit, 8), readAtOnce)) {
-			keys := make(map[Key]bool) // a list that lags may have an item twice
-			some = slices.DeleteFunc(slices.Clone(some), func(one listed) bool {
-				twice := keys[one.key()]
-				keys[one.key()] = true
-				return twice
-			})
-			found, err := s.table.Get(ctx, rules.Mapped(some, listed.key)...)
+			var keys []Key
+			for _, entry := range some {
+				if !slices.Contains(keys, entry.key()) { // a list that lags may have an item twice
+					keys = append(keys, entry.key())
+				}
+			}
+			found, err := s.table.Get(ctx, keys...)
 			if err != nil {
 				return false, err
 			}
-			for i, item := range found {
-				d, err := decoded[D, P](item)
-				if err != nil || d != nil && slices.Contains(d.base().was, Entry{list, some[i].text}) && !see(d) {
+			for _, entry := range some {
+				d, err := decoded[D, P](found[slices.Index(keys, entry.key())])
+				if err != nil {
 					return false, err
+				}
+				isReached := func(now Entry) bool { return now.List == list && span.From <= now.Text && now.Text <= entry.text }
+				if d == nil || shown[entry.key()] || !slices.ContainsFunc(d.base().was, isReached) {
+					continue
+				}
+				if shown[entry.key()] = true; !see(d) {
+					return false, nil
 				}
 			}
 		}
