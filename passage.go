@@ -74,7 +74,7 @@ var (
 // pass hands a message to the router, and returns its result.
 func (r *route) pass(ctx context.Context, msg *message.Message) error {
 	p := &passage{route: r, msg: msg.Copy()}
-	p.ctx = context.WithValue(ctx, passageKey{}, p)
+	p.ctx = context.WithValue(wiring.WithRecord(ctx, msg.Metadata), passageKey{}, p)
 	p.msg.SetContext(p.ctx)
 	select {
 	case r.messages <- p.msg:

@@ -208,6 +208,7 @@ func (r *route) subscribeBehind(ctx context.Context, gate *feedback.Gate) (_ <-c
 				msg.Nack()
 				continue
 			}
+			wiring.NoteRecord(msg, r.of.topic)
 			select {
 			case out <- msg:
 			case <-ctx.Done():
@@ -232,6 +233,13 @@ func (c *core) wireRoute(w *wired) (wrong error) {
 		wrong = errors.New("has the service's Subscriber, and no Middleware of that name: add s.Middleware(name, key) to the handler")
 	case w.contract.Observes:
 		wrong = errors.New("Mode: the router's middleware would not see errors as before: observe with the Middleware of consumer.New, under the same name and key")
+	}
+	if own := set.Defer.OrderingKey; own != nil {
+		set.Defer.OrderingKey = func(msg *message.Message) string { // it may have been written for watermill-kafka
+			shown := message.NewMessageWithContext(wiring.WithRecord(msg.Context(), msg.Metadata), msg.UUID, msg.Payload)
+			shown.Metadata = msg.Metadata
+			return own(shown)
+		}
 	}
 	if r.processor == nil {
 		return errors.Join(wrong, w.wireRaw())

@@ -1,6 +1,7 @@
 package wiring
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"reflect"
@@ -103,6 +104,16 @@ func hasOption(config reflect.Value, function string) bool {
 		}
 	}
 	return false
+}
+
+// contextKeyType returns the type of the nearest key of ctx that is wanted, or nil. An adapter's keys are private, so only a context can name their type.
+func contextKeyType(ctx context.Context, isWanted func(key reflect.Value) bool) reflect.Type {
+	for link := indirect(reflect.ValueOf(ctx)); link.IsValid(); link = field(link, "Context") {
+		if key := field(link, "key"); isWanted(key) {
+			return key.Type()
+		}
+	}
+	return nil
 }
 
 // field follows a path of names with dots between them. It returns the zero Value if there is no such field.

@@ -7,7 +7,9 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -23,8 +25,11 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/broker"
+	"github.com/oncebox/oncebox/broker/kafka"
 	"github.com/oncebox/oncebox/broker/pubsub"
 	"github.com/oncebox/oncebox/consumer"
 )
@@ -66,7 +71,11 @@ func brokerDatabase(t *testing.T) wmsql.Beginner {
 
 // routedShop returns a service with one handler on a router of its own.
 func (b *bed) routedShop(from message.Subscriber, topic string, handle func(context.Context, *message.Message) error) *shop[pgx.Tx] {
-	config := b.config(nil)
+	return b.routedOn(nil, from, topic, handle)
+}
+
+func (b *bed) routedOn(on broker.Broker, from message.Subscriber, topic string, handle func(context.Context, *message.Message) error) *shop[pgx.Tx] {
+	config := b.config(on)
 	config.NoRelay = true
 	s, router := open(b, b.database(), config), message.NewDefaultRouter(nil)
 	db := oncebox.Joined(s.Service)
@@ -198,6 +207,80 @@ func TestAdapters_ARoutedHandlerKeepsCountAndOrderThroughCopiesAFailureAndAResta
 			second.await("billing duplicate", orders/2)
 			require.Equal(t, sent, b.book())
 			require.Empty(t, second.letters("billing"))
+		})
+	}
+}
+
+func recordKeyFromContext(msg *message.Message) string {
+	key, _ := wmkafka.MessageKeyFromCtx(msg.Context())
+	return string(key)
+}
+
+func TestAdapters_BothSubscribersOfKafkaKeepOneOrder(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		beginsWithAdapter bool
+		key               string
+		orderingKey       func(*message.Message) string
+	}{
+		"from the adapter":                        {true, "k1", nil},
+		"back to the adapter":                     {false, "k1", nil},
+		"back to the adapter, with a binary key":  {false, "\x00\xff", nil},
+		"from the adapter, by MessageKeyFromCtx":  {true, "k1", recordKeyFromContext},
+		"by MessageKeyFromCtx, with a binary key": {true, "\x00\xff", recordKeyFromContext},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b, topic, addresses := setup(t), "orders_"+strings.ToLower(rand.Text()[:10]), server(t, "ONCEBOX_KAFKA_BROKERS")
+			b.makeTopic(topic, nil)
+			producer, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(addresses, ",")...))
+			require.NoError(t, err)
+			t.Cleanup(producer.Close)
+			sentAt := time.Now().Truncate(time.Millisecond)
+			produce := func(id, key string) {
+				require.NoError(t, producer.ProduceSync(t.Context(), &kgo.Record{
+					Topic: topic, Key: []byte(key), Value: []byte("{}"), Timestamp: sentAt, Headers: []kgo.RecordHeader{{Key: wmkafka.UUIDHeaderKey, Value: []byte(id)}},
+				}).FirstErr())
+			}
+			var isMended atomic.Bool
+			var records sync.Map // what the last run of each message has found in its context
+			start := func(withAdapter bool) *shop[pgx.Tx] {
+				var from message.Subscriber
+				if withAdapter {
+					from, err = kafkaAdapter(func(c *wmkafka.SubscriberConfig) { c.ConsumerGroup = topic })(t)
+					require.NoError(t, err)
+				}
+				s := b.routedOn(kafka.Broker{Addresses: addresses}, from, topic, func(ctx context.Context, msg *message.Message) error {
+					partition, hasPartition := wmkafka.MessagePartitionFromCtx(ctx)
+					offset, _ := wmkafka.MessagePartitionOffsetFromCtx(ctx)
+					stamp, _ := wmkafka.MessageTimestampFromCtx(ctx)
+					records.Store(msg.UUID, []any{recordKeyFromContext(msg), hasPartition && partition == 0, offset, stamp.UnixMilli()})
+					if msg.UUID == "first" && !isMended.Load() {
+						return errors.New("not yet")
+					}
+					return nil
+				})
+				s.Configure(func(settings *oncebox.Settings) {
+					settings.Group, settings.Defer.OrderingKey, settings.MaxAttempts, settings.NackDelay = topic, c.orderingKey, 1000, 100*time.Millisecond
+				})
+				s.start()
+				return s
+			}
+
+			produce("first", c.key)
+			produce("other", "k2")
+			before := start(c.beginsWithAdapter)
+			b.until("another key has passed the failure", func() bool { return len(b.book()) == 1 })
+			require.NoError(t, before.stop())
+
+			produce("second", c.key)
+			produce("last", "k2")
+			start(!c.beginsWithAdapter)
+			b.until("the other key has gone on", func() bool { return slices.Contains(b.book(), "last") })
+			isMended.Store(true)
+			b.until("all are booked", func() bool { return len(b.book()) == 4 })
+			require.Equal(t, []string{"other", "last", "first", "second"}, b.book())
+			found, _ := records.Load("second")
+			require.Equal(t, []any{c.key, true, int64(2), sentAt.UnixMilli()}, found, "in a run from the database")
 		})
 	}
 }
