@@ -23,6 +23,8 @@ type form struct {
 	refusal string
 	// typed means that its producer uses package cqrs, which puts a message's type into the metadata.
 	typed bool
+	// takesAcks means that a handler may ack its message, since it has only a copy, and its service acks after COMMIT.
+	takesAcks bool
 	// skipsBacklog means that it must not handle what the topic holds at its first start.
 	skipsBacklog bool
 	// command makes a message a saga's command, and refusals returns the commands that were answered so. Both are nil for other forms.

@@ -197,12 +197,15 @@ func (r *reference) fails(ctx context.Context, one *arrival, failedInTrial []del
 			failed = r.unlessStale(one.consumer, msg, func() error {
 				return r.attempt(msg, one.book, slices.Contains(failedInTrial, one.delivery()))
 			}) != nil
-			again = failed && stumbled[msg.UUID] != before && !closed(msg.Acked())
+			again = failed && stumbled[msg.UUID] != before && !r.ackedEarly(msg)
 		})
 		_, err = r.conn.Exec(ctx, `RESET ROLE`)
 	}
 	return failed, err
 }
+
+// ackedEarly reports whether the handler has acked a message at its broker.
+func (r *reference) ackedEarly(msg *message.Message) bool { return closed(msg.Acked()) && !r.takesAcks }
 
 // unlessStale runs a message, unless a higher version of its entity has succeeded.
 func (r *reference) unlessStale(consumer string, msg *message.Message, run func() error) error {
@@ -263,7 +266,7 @@ func (r *reference) attempt(msg *message.Message, book string, failedInTrial boo
 		if err := t.handle(ctx, lines); err != nil {
 			return err
 		}
-		if closed(msg.Acked()) || closed(msg.Nacked()) || t.mayFail && failedInTrial {
+		if r.ackedEarly(msg) || closed(msg.Nacked()) || t.mayFail && failedInTrial {
 			return errFailed
 		}
 		if r.command != nil { // its answer is a write too, which a handler can prevent

@@ -288,7 +288,8 @@ func (s *service) split() (now, later []line) {
 	for _, one := range s.lines {
 		if one.step.has&ends != 0 {
 			now = append(now, one)
-		} else {
+		}
+		if one.step.has&ends == 0 || one.step.has&acksEarly != 0 { // the handler returns after its ack, so no later line may write
 			later = append(later, one)
 		}
 	}
