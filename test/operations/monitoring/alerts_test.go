@@ -30,7 +30,8 @@ func TestPrometheus_SeesWhatGoesWrong(t *testing.T) {
 	s.sender.beside = s.lost
 	w := watch(t, scrapeEvery, map[string]*service{"shop": s.shop, "sender": s.sender, "narrow": s.narrow, "restored": s.restored, "lost": s.lost}, hasten)
 	s.start()
-	w.finds(t, `count_over_time(oncebox:duplicates_blocked:rate5m[1m]) > 8`)
+	// A spike lasts only until it has raised the average, which takes half as long as the calm before it.
+	w.finds(t, `count_over_time(oncebox:duplicates_blocked:rate5m[2m]) > 30`)
 	w.seesNothingWrong(t)
 
 	causes := s.causes()
