@@ -29,7 +29,9 @@ func (b *bed) backUp() (restore func()) {
 		b.db, b.DSN = backup, backup.DSN
 		b.store, err = postgres.New(b.db.Pool, postgres.Config{Schema: b.Schema})
 		require.NoError(b.t, err)
-		b.exec(`DELETE FROM oncebox.inbox`)
+		if !b.keepsClaims {
+			b.exec(`DELETE FROM oncebox.inbox`)
+		}
 	}
 }
 
@@ -116,7 +118,21 @@ func rewindsItself(t *testing.T, b *bed) {
 func TestRestore_ThatIsBegunLateGoesBackToWhereItWasNoticed(t *testing.T) {
 	onEach(t, "Kafka NATS", func(_ *testing.T, b *bed) {
 		b.loseTwenty()
+		b.pause() // a message that is read again would prove the loss; see the next test
 		b.start(role{Name: billing}).says("the database seems to have gone back").stop()
+		b.resume()
+		b.beginRestore()
+		b.start(role{Name: billing}).says("consumer has replayed")
+		b.handlesFrom(billing, 1)
+	})
+}
+
+// The service has run on the backup, so the operator's restore goes back by time, with a margin that only the backup's claims make harmless.
+func TestRestore_ThatIsBegunAfterTheLossWasProvenRepeatsNothing(t *testing.T) {
+	onEach(t, "Kafka NATS", func(_ *testing.T, b *bed) {
+		b.keepsClaims = true
+		b.loseTwenty()
+		b.start(role{Name: billing}).says("the database has lost writes").stop()
 		b.beginRestore()
 		b.start(role{Name: billing}).says("consumer has replayed")
 		b.handlesFrom(billing, 1)
