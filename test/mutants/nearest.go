@@ -21,6 +21,8 @@ var (
 
 // subjects are the packages that get mutants, each with the tests that follow its own. Cheaper suites come first.
 var subjects = map[string][]suite{
+	".":                        append([]suite{{"test/service/guards", "Test"}}, ofServices...),
+	"internal/wiring":          {{".", "TestRouted_"}, {"consumer", "Test"}, {"test/service", "TestAdapters_"}},
 	"internal/engine":          slices.Concat(ofConsumers, ofServices),
 	"internal/engine/feedback": slices.Concat(ofConsumers, ofServices),
 	"internal/engine/retrier":  slices.Concat(ofConsumers, ofServices),
