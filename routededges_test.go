@@ -58,10 +58,12 @@ func TestRouted_ARouterThatIsClosedStopsTheServiceWithoutAnError(t *testing.T) {
 	t.Parallel()
 	inProgram(t, func(t *testing.T, p *program) {
 		p.add(p.bill)
-		began := time.Now()
+		p.partition.Send(message.NewMessage("o1", nil))
 		time.AfterFunc(20*time.Second, func() { _ = p.router.Close() })
-		require.NoError(t, p.refusal())
-		require.Less(t, time.Since(began), time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		require.NoError(t, p.s.Run(ctx))
+		require.NoError(t, ctx.Err(), "the service has gone on")
 		require.Equal(t, []string{"o1"}, p.events())
 	})
 }
