@@ -100,8 +100,11 @@ func (r *Runner) answer(ctx context.Context, msg *message.Message) error {
 		return r.undoLate(ctx, undo, in)
 	}
 	if errors.Is(err, store.ErrNoSaga) || errors.Is(err, ErrNotAwaited) {
-		if now, _ := r.restores.Read(ctx, r.roles); now.IsSuspect() { // it may be of a run that the store has lost
+		switch now, _ := r.restores.Read(ctx, r.roles); { // the answer may be of a run that the store has lost
+		case now.IsSuspect():
 			return fmt.Errorf("%w: %w", err, comesEarly(now.Noticed))
+		case now.Replays() && now.Doubts(to.BeganAt()) && !now.Until.Equal(restored.Until): // another consumer has begun the restore meanwhile
+			return fmt.Errorf("%w: %w", err, comesEarly(now.Until))
 		}
 	}
 	switch {

@@ -235,3 +235,13 @@ func TestRestore_AnAnswerWaitsForItsInstanceBeforeAnyStepHasRun(t *testing.T) {
 		return early
 	}, patience, tick)
 }
+
+func TestRestore_AnAnswerWaitsForItsInstanceIfItIsTheFirstToLearnOfTheRestore(t *testing.T) {
+	t.Parallel()
+	reserve, _ := lostCommands(t)
+	b := newBed(t)
+	runner := b.desk(b.saga(b.commandingSteps(time.Hour)))
+	require.NoError(t, servicestate.DeclareRestore(t.Context(), roles.Of(b.store), time.Now(), true))
+	var early *handle.EarlyError
+	require.ErrorAs(t, runner.Answer(saga.Done(reserve, nil)), &early)
+}
