@@ -133,7 +133,7 @@ func watch(next message.HandlerFunc) message.HandlerFunc {
 // transaction; in observe mode without an outbox the router publishes them.
 func (in *incoming) runGuarded(ctx context.Context, handler message.HandlerFunc) (_ []*message.Message, err error) {
 	c, msg, returned := in.of, in.msg, false
-	if c.isDeduplicated {
+	if c.isDeduplicated.Load() {
 		return nil, dedup.Permanent(dedup.NoEffect(wiring.ErrDeduplicator))
 	}
 	defer func() {
@@ -189,13 +189,13 @@ func (in *incoming) admittedRedrive() string {
 // only warns if the failed runs have not used tx. It stops looking for Watermill's Retry once a handler has succeeded without one.
 func (in *incoming) refuseInnerRetry(ctx context.Context, tx store.Tracking, handler message.HandlerFunc) ([]*message.Message, error) {
 	c := in.of
-	if c.noRetryInside.Load() || c.observes() {
+	if c.isPlainInside.Load() || c.observes() {
 		return in.runGuarded(ctx, handler)
 	}
 	counting := &wiring.Retried{Context: ctx, Transaction: tx}
 	produced, err := in.runGuarded(counting, handler)
 	switch runs := counting.Runs.Load(); {
-	case counting.Deduplicated.Load() && !c.shared.InService(): // a service stops for it
+	case c.noteDeduplicator(counting.Deduplicated.Load()):
 		return nil, dedup.Permanent(wiring.ErrDeduplicator)
 	case err == nil && counting.Tainted.Load():
 		return nil, engine.ErrRanTwice
@@ -204,10 +204,25 @@ func (in *incoming) refuseInnerRetry(ctx context.Context, tx store.Tracking, han
 			"risk", "if a failed run has used the transaction, all is rolled back, and an attempt is counted",
 			"next", "put Retry outside the consumer; see consumer.Chain")
 	case err == nil && runs == 0:
-		if !c.noRetryInside.Swap(true) && !wiring.SeesRetry() {
+		if !c.isPlainInside.Swap(true) && !wiring.SeesRetry() {
 			c.shared.LogFault(ctx, slog.LevelWarn, "this version of Watermill hides whether its Retry runs inside the consumer",
 				"risk", "there, a second run would commit with the writes of the failed first", "next", "upgrade oncebox, or use consumer.Chain")
 		}
+	}
+	return produced, err
+}
+
+// watchForDeduplicator is runGuarded under a lease. The first message that shows a Deduplicator keeps its result, since its effect can't be
+// rolled back. It stops looking once a handler has succeeded without one.
+func (in *incoming) watchForDeduplicator(ctx context.Context, handler message.HandlerFunc) ([]*message.Message, error) {
+	c := in.of
+	if c.isPlainInside.Load() {
+		return in.runGuarded(ctx, handler)
+	}
+	watching := &wiring.Retried{Context: ctx}
+	produced, err := in.runGuarded(watching, handler)
+	if !c.noteDeduplicator(watching.Deduplicated.Load()) && err == nil {
+		c.isPlainInside.Store(true)
 	}
 	return produced, err
 }

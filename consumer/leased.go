@@ -216,7 +216,7 @@ func (in *incoming) runLeased(ctx context.Context, handler message.HandlerFunc) 
 		return nil, dedup.Permanent(dedup.NoEffect(engine.ErrAckedEarly))
 	}
 	in.reset()
-	made, err := in.runGuarded(ctx, handler)
+	made, err := in.watchForDeduplicator(ctx, handler)
 	if err != nil || len(made) == 0 {
 		return nil, err
 	}

@@ -47,10 +47,18 @@ func (c *core) withhold(msg *message.Message, err error) (again bool, outcome er
 	return false, outcome
 }
 
+// noteDeduplicator sets isDeduplicated if one was seen, and reports that. A service stops for it instead, and an observer changes nothing.
+func (c *core) noteDeduplicator(isSeen bool) bool {
+	if isSeen && !c.shared.InService() && !c.observes() {
+		c.isDeduplicated.Store(true)
+	}
+	return c.isDeduplicated.Load()
+}
+
 // shielding returns handle, whose blameless errors stay inside the consumer.
 func (c *core) shielding(handle message.HandlerFunc) message.HandlerFunc {
 	return func(msg *message.Message) (produced []*message.Message, err error) {
-		c.lookOutside.Do(func() { c.isDeduplicated = !c.shared.InService() && !c.observes() && wiring.IsBehindDeduplicator() })
+		c.lookOutside.Do(func() { c.noteDeduplicator(wiring.IsBehindDeduplicator()) })
 		for again := true; again; {
 			if produced, err = handle(msg); err == nil || !c.keepsBlameless(msg, err) {
 				break

@@ -133,6 +133,22 @@ func TestDeduplicator_MakesDeadLettersAndLosesNoRetry(t *testing.T) {
 	}
 }
 
+func TestDeduplicator_AfterALeasedConsumerCompletesNoRetryThatItHasDropped(t *testing.T) {
+	t.Parallel()
+	b, runs := setupLeased(t, func(c *consumer.LeasedConfig) { c.Key = consumer.MessageUUID() }), 0
+	handle := b.Middleware((&middleware.Deduplicator{Repository: notedKeys{}}).Middleware(func(*message.Message) ([]*message.Message, error) {
+		runs++
+		return nil, dedup.NoEffect(io.EOF)
+	}))
+	_, err := handle(message.NewMessageWithContext(t.Context(), "o1", []byte("first")))
+	require.ErrorIs(t, err, io.EOF)
+	_, err = handle(message.NewMessageWithContext(t.Context(), "o1", []byte("first")))
+	require.NoError(t, err)
+	require.Equal(t, 1, runs)
+	require.Len(t, b.letters(), 1)
+	require.Contains(t, b.letters()[0].Reason, "Deduplicator would drop the retries")
+}
+
 // spiedOutbox keeps what a publisher stores.
 type spiedOutbox struct {
 	store.Appender
