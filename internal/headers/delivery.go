@@ -113,14 +113,25 @@ func OrderingKey(from map[string]string) string {
 	return ""
 }
 
-// BinaryIn undoes what the subscribers of Kafka and AMQP do to a value that is not text.
+// IsText reports whether a value is UTF-8 without NUL, which Postgres can't store.
+func IsText(value string) bool { return utf8.ValidString(value) && !strings.ContainsRune(value, 0) }
+
+// AsMetadata returns the name and value that a broker's header gets in a message. A value that is not text is encoded, and its name ends in [Base64].
+func AsMetadata(name, value string) (as, content string) {
+	if IsText(value) {
+		return name, value
+	}
+	return name + Base64, base64.StdEncoding.EncodeToString([]byte(value))
+}
+
+// BinaryIn undoes [AsMetadata] for a message of Kafka or AMQP.
 func BinaryIn(from map[string]string, name string) (stem, value string, is bool) {
 	stem, is = strings.CutSuffix(name, Base64)
 	if _, taken := from[stem]; !is || taken || from["kafka_offset"]+from["amqp_redelivered"] == "" {
 		return "", "", false
 	}
 	decoded, err := base64.StdEncoding.DecodeString(from[name])
-	return stem, string(decoded), err == nil && (!utf8.Valid(decoded) || slices.Contains(decoded, 0))
+	return stem, string(decoded), err == nil && !IsText(string(decoded))
 }
 
 // Origin is a time in RFC 3339 that is no later than the first cause of a message. Only the messages around a restore have it.

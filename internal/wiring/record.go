@@ -2,12 +2,10 @@ package wiring
 
 import (
 	"context"
-	"encoding/base64"
 	"reflect"
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/ThreeDotsLabs/watermill/message"
 
@@ -61,11 +59,8 @@ func NoteRecord(msg *message.Message, topic string) {
 	noted[recordTimestamp] = stamp.UTC().Format("2006-01-02T15:04:05.000Z")
 	delete(noted, recordKey) // a producer may have passed on the headers of another record
 	delete(noted, recordKey+headers.Base64)
-	switch text := string(key); {
-	case !utf8.ValidString(text) || strings.ContainsRune(text, 0):
-		noted[recordKey+headers.Base64] = base64.StdEncoding.EncodeToString(key)
-	case key != nil:
-		noted[recordKey] = text
+	if key != nil {
+		noted.Set(headers.AsMetadata(recordKey, string(key)))
 	}
 }
 

@@ -1,10 +1,7 @@
 package subscription
 
 import (
-	"encoding/base64"
 	"encoding/json"
-	"strings"
-	"unicode/utf8"
 
 	"github.com/oncebox/oncebox/internal/headers"
 )
@@ -14,15 +11,10 @@ const UUIDHeader = headers.UUID
 
 // Text converts a broker's header to metadata. A binary value is base64-encoded, and its name gets the
 // suffix "_base64".
-func Text(name, value string) (as, content string) {
-	if IsText(value) {
-		return name, value
-	}
-	return name + "_base64", base64.StdEncoding.EncodeToString([]byte(value))
-}
+func Text(name, value string) (as, content string) { return headers.AsMetadata(name, value) }
 
 // IsText reports whether a value is UTF-8 without NUL, which Postgres can't store.
-func IsText(value string) bool { return utf8.ValidString(value) && !strings.ContainsRune(value, 0) }
+func IsText(value string) bool { return headers.IsText(value) }
 
 // Joined returns a header's only value, or a JSON array if it is repeated.
 func Joined(values []string) string {
