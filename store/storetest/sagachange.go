@@ -124,7 +124,7 @@ func changingSagas() []fact {
 				unit := b.take(claimOf(t, "1"))
 				for i := range 2 {
 					changed, err := b.Sagas.ChangeSaga(unit.Context(t.Context()), store.SagaLock{ID: id}, edit(nil))
-					// The change that stands has given up may still be on the server.
+					// A change that b.stands has abandoned may still be on the server.
 					for b.Conflicts && commits && i == 0 && errors.Is(err, store.ErrConflict) {
 						_ = unit.Rollback(t.Context()) // the conflict has ended it
 						unit = b.take(claimOf(t, "1"))

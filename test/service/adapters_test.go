@@ -160,6 +160,30 @@ func onPushDurable(t *testing.T, topic string) (message.Publisher, subscriberMak
 	return publisher, natsAdapter(wmnats.JetStreamConfig{DurablePrefix: "billing", SubscribeOptions: []natsgo.SubOpt{natsgo.Bind(topic, "billing"), natsgo.ManualAck()}})
 }
 
+func TestAdapters_ASubscriberThatIsRefusedTakesNoMessage(t *testing.T) {
+	b, topic := setup(t), "orders_"+strings.ToLower(rand.Text()[:10])
+	publisher, makeSubscriber := onPushDurable(t, topic)
+	t.Cleanup(func() { _ = publisher.Close() })
+	require.NoError(t, publisher.Publish(topic, message.NewMessage("o1", []byte("{}"))))
+	var subscriptions atomic.Int32
+	lossy, err := wmnats.NewSubscriber(wmnats.SubscriberConfig{
+		URL: server(t, "ONCEBOX_NATS_URL"), JetStream: wmnats.JetStreamConfig{DurablePrefix: "billing", SubscribeOptions: []natsgo.SubOpt{natsgo.Bind(topic, "billing")}},
+		SubjectCalculator: func(group, subject string) *wmnats.SubjectDetail {
+			subscriptions.Add(1)
+			return wmnats.DefaultSubjectCalculator(group, subject)
+		},
+	}, nil)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = lossy.Close() })
+	require.ErrorContains(t, b.routedShop(lossy, topic, nil).try(), "ManualAck")
+	require.Zero(t, subscriptions.Load())
+
+	safe, err := makeSubscriber(t)
+	require.NoError(t, err)
+	b.routedShop(safe, topic, func(context.Context, *message.Message) error { return nil }).start()
+	b.until("the message is booked", func() bool { return len(b.book()) == 1 })
+}
+
 func TestAdapters_ARoutedHandlerKeepsCountAndOrderThroughCopiesAFailureAndARestart(t *testing.T) {
 	t.Parallel()
 	const orders = 12
