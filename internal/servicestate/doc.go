@@ -12,6 +12,7 @@
 //	parts        parts.go         names without a contract          a start, after a change                    starts                           by names
 //	standing C   standing.go      where consumer C stands           a process of C, every 15 to 60 s           timeouts of sagas, operators     ~ 1 KiB
 //	outset C     deployment       where consumer C began            its first start                            later starts                     by partitions
+//	loop C       consumer         how C has run without a service   its first message, after a change          the same, and starts             by topics
 //	outbox       destination      the broker that gets the events   a start                                    starts, oncebox relay            < 1 KiB
 //	relays       destination      where the relays publish          a relay, while another differs             relays once a minute, operators  a few KiB
 //	scheduled    destination      the last scheduled call           each such call of AWS Lambda               operators                        < 100 B
