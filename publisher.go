@@ -51,16 +51,24 @@ func (p *passage) publish(ctx context.Context, topic string, event *message.Mess
 	if p.route.of.recovery == nil {
 		err = Publish(ctx, topic, event)
 	} else {
-		inside, _ := ctx.Value(scopeKey{}).(scope)
 		event := event.Copy()
-		err = consumer.Settle(ctx, func(ctx context.Context) error {
-			return Publish(inside.in(outbox.WithIncoming(ctx, inside.message)), topic, event)
-		})
+		err = consumer.Settle(ctx, func(ctx context.Context) error { return Publish(ctx, topic, event) })
 	}
 	if err != nil {
 		p.unpublished.Store(&err)
 	}
 	return err
+}
+
+// scopeSettlement lets events in [consumer.Settle] get the consumer's settings, and inherit from its message. The context of those writes
+// derives from the one that the message has before its lease is taken.
+func (w *wired) scopeSettlement(next message.HandlerFunc) message.HandlerFunc {
+	return func(msg *message.Message) ([]*message.Message, error) {
+		inside := w.scope
+		inside.message = msg
+		msg.SetContext(inside.in(outbox.WithIncoming(msg.Context(), msg)))
+		return next(msg)
+	}
 }
 
 // eventContext has the transaction of a passage, and the values that a handler has given its event.

@@ -16,6 +16,7 @@ import (
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/servicestate"
+	"github.com/oncebox/oncebox/outbox"
 	"github.com/oncebox/oncebox/store/memory"
 )
 
@@ -234,5 +235,24 @@ func TestProcessor_WorksWithoutAnOnHandle(t *testing.T) {
 		p.sendValues(opened{"o1", "a"}, opened{"o1", "a"})
 		p.play()
 		require.Equal(t, []string{"opened o1"}, p.runs)
+	})
+}
+
+func TestRouted_AnEventThatIsPublishedInSettleIsLikeOneThatIsReturned(t *testing.T) {
+	t.Parallel()
+	inProgram(t, func(t *testing.T, p *program) {
+		p.router.AddHandler("handler", "orders", p.s.Subscriber("paying", p.partition), "paid", p.s.Publisher(), func(msg *message.Message) ([]*message.Message, error) {
+			return []*message.Message{message.NewMessage("", []byte("returned"))}, consumer.Settle(msg.Context(), func(ctx context.Context) error {
+				return p.s.Publisher().Publish("paid", message.NewMessageWithContext(ctx, "", []byte("settled")))
+			})
+		}).AddMiddleware(p.s.MiddlewareLeased("paying", consumer.MessageUUID(), consumer.Manual()))
+		order := message.NewMessage("o1", nil)
+		middleware.SetCorrelationID("c1", order)
+		p.partition.Send(order)
+		p.play()
+		require.Equal(t, []string{"settled", "returned"}, p.events())
+		for _, event := range p.published {
+			require.Equal(t, []string{"account", "c1"}, []string{event.Metadata[outbox.MetadataKey], middleware.MessageCorrelationID(event)}, string(event.Payload))
+		}
 	})
 }
