@@ -41,7 +41,7 @@ type service struct {
 	db, handle  *sql.DB              // nil on pgx; the second is that of Joined
 	proxy       *pgproxy.Proxy       // nil unless a fault needs it
 	router      *message.Router
-	publisher   *outbox.Publisher
+	publisher   message.Publisher
 	publish     func(ctx context.Context, event any) error // in place of the publisher; nil unless the form is whole
 	subscribers int
 	consumers   map[string]*consumer.Consumer
