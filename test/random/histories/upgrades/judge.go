@@ -124,14 +124,16 @@ func (b books) passedLetters(consumers script.Story) (all []*fault) {
 	return all
 }
 
-// wrongGuesses returns the messages that v0.7.0 has booked by a guess, although their consumer states another name or has guessed one.
+// wrongGuesses returns the messages that v0.7.0 has booked by a guess, or taken for copies of booked ones, although their consumer states another name or has guessed one.
 // This tree takes them for unknown types, so its books would differ.
 func (b books) wrongGuesses(consumers script.Story) (all []*fault) {
 	for _, consumer := range consumers {
 		pinned := make(guesses)
 		for _, m := range b.sent {
-			id, cents := m.content()
-			isBooked := slices.Contains(b.items, item{m.database(), consumer.Name, m.kind().Name, id, cents})
+			id, _ := m.content()
+			isBooked := slices.ContainsFunc(b.items, func(booked item) bool { // with another amount, the release has taken it for a reused key
+				return booked == item{m.database(), consumer.Name, m.kind().Name, id, booked.Cents}
+			})
 			if read := readingOf(consumer, consumers, m, pinned); read.kind == (shop.Kind{}) && isBooked {
 				all = append(all, &fault{verdict: "guessed", what: m.uuid + " of " + consumer.Name, why: read.rule, intent: m.Name})
 			}
