@@ -2,6 +2,7 @@ package consumer_test
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -183,7 +184,8 @@ func TestCQRS_EventHandlersTakeEffectOnce(t *testing.T) {
 	for _, id := range []string{"1", "1", "2"} {
 		require.NoError(t, bus.Publish(t.Context(), orderPlaced{id}))
 	}
-	require.Eventually(t, func() bool { return len(b.outcomes()) == 3 }, patience, time.Millisecond)
+	isBusy := func(kind consumer.EventKind) bool { return kind == consumer.EventBusy } // the channel delivers both copies at once
+	require.Eventually(t, func() bool { return len(slices.DeleteFunc(b.outcomes(), isBusy)) == 3 }, patience, time.Millisecond)
 	require.NoError(t, router.Close())
 	require.NoError(t, <-ended)
 	require.Len(t, handled, 2)
