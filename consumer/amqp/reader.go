@@ -105,6 +105,7 @@ func (r *reader) serve(ctx, stopping, patience context.Context, current *session
 	look := time.NewTicker(r.config.lookEvery())
 	defer look.Stop()
 	var waiting line
+	leaving := r.askBeforeLeaving(reading, current)
 	for {
 		slots := r.slots
 		if len(waiting) == 0 {
@@ -131,6 +132,16 @@ func (r *reader) serve(ctx, stopping, patience context.Context, current *session
 				current.answers.send()
 				<-r.slots
 			})
+		case stays := <-leaving:
+			waiting = append(waiting, current.drain(&r.config)...)
+			if current.answers.hasScarce() && current.start(r.config) == nil {
+				stays <- true
+				continue
+			}
+			stays <- false
+			<-stopping.Done()
+			current.answers.handBack(everyone)
+			return
 		case <-look.C:
 			current.answers.handBack((*arrival).isOverdue)
 			waiting = slices.DeleteFunc(waiting, func(one *arrival) bool { return one.place == nil })
@@ -139,14 +150,34 @@ func (r *reader) serve(ctx, stopping, patience context.Context, current *session
 				r.slots <- struct{}{}
 				return // closing the connection requeues any later message at its position
 			}
-			current.cancel()
-			for delivery := range current.deliveries {
-				current.answers.owe(r.config.arrived(delivery))
-			}
+			current.drain(&r.config)
 			current.answers.handBack(everyone)
 			return
 		}
 	}
+}
+
+// askBeforeLeaving returns the questions whether the subscription must stay although it is cut off from its store. In an outage all
+// processes leave at about the same time, so what another has just returned may be on its way here, with no return to spare. The answer
+// is therefore given after the deliveries have stopped. With a Prefetch of 1, the failing message keeps others away.
+func (r *reader) askBeforeLeaving(reading context.Context, current *session) <-chan chan<- bool {
+	if r.config.Prefetch == 1 {
+		return nil
+	}
+	questions := make(chan chan<- bool)
+	r.output.StayWhile(func() bool {
+		if current.answers.hasScarce() {
+			return true
+		}
+		stays := make(chan bool, 1)
+		select {
+		case questions <- stays:
+			return <-stays
+		case <-reading.Done():
+			return false
+		}
+	})
+	return questions
 }
 
 // logEnd logs why the server has ended a session, unless the connection was lost.

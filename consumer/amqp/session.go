@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// consumerTag names the consumer on its channel, which has no other.
+	// consumerTag names the first consumer on a channel, which has one at a time.
 	consumerTag = "oncebox"
 	// openTimeout bounds connecting and looking at the queue.
 	openTimeout = 30 * time.Second
@@ -37,6 +37,7 @@ type session struct {
 	closed  chan *amqp.Error // has the reason when the channel was not closed here
 	// deliveries is closed when the session ends, and when the server cancels the consumer.
 	deliveries <-chan amqp.Delivery
+	tag        string // of the consumer that gets them
 	answers    answers
 	busy       sync.WaitGroup // has an entry for each message that is in flight or waits for its requeue
 }
@@ -150,7 +151,12 @@ func (s *session) start(config Config) error {
 	}
 	s.closed = s.channel.NotifyClose(make(chan *amqp.Error, 1))
 	const autoAck, exclusive, noLocal, noWait = false, false, false, false
-	deliveries, err := s.channel.Consume(config.Queue, consumerTag, autoAck, exclusive, noLocal, noWait, nil)
+	if s.tag == "" {
+		s.tag = consumerTag
+	} else { // a quorum queue remembers a cancelled consumer until its messages are answered
+		s.tag += "+"
+	}
+	deliveries, err := s.channel.Consume(config.Queue, s.tag, autoAck, exclusive, noLocal, noWait, nil)
 	if err != nil {
 		return fmt.Errorf("consume: %w", lacking("read", err))
 	}
@@ -163,9 +169,18 @@ func (s *session) start(config Config) error {
 func (s *session) cancel() {
 	cut := func() { _ = s.conn.CloseDeadline(time.Now()) }
 	defer time.AfterFunc(answerTimeout, cut).Stop()
-	if err := s.channel.Cancel(consumerTag, false); err != nil {
+	if err := s.channel.Cancel(s.tag, false); err != nil {
 		cut()
 	}
+}
+
+// drain cancels the consumer, and returns the messages that were on their way.
+func (s *session) drain(config *Config) (late []*arrival) {
+	s.cancel()
+	for delivery := range s.deliveries {
+		late = append(late, s.answers.owe(config.arrived(delivery)))
+	}
+	return late
 }
 
 // reason is why the deliveries ended.

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	rabbitmq "github.com/rabbitmq/amqp091-go"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox"
@@ -84,6 +86,66 @@ func TestOutage_OfAllProcessesUsesUpNoDeliveryLimit(t *testing.T) {
 			b.handlesFrom(billing, 1)
 		})
 	}
+}
+
+// cancelling is a connection to RabbitMQ that calls before when a consumer is about to be cancelled.
+type cancelling struct {
+	net.Conn
+	before func()
+}
+
+func (c cancelling) Write(frames []byte) (int, error) {
+	const methodAt, basicCancel = 7, "\x00\x3c\x00\x1e"
+	if len(frames) > methodAt && strings.HasPrefix(string(frames[methodAt:]), basicCancel) {
+		c.before()
+	}
+	return c.Conn.Write(frames)
+}
+
+// The test's own channel stands for another process, which leaves a moment earlier.
+func TestOutage_AProcessStaysForAMessageWhoseLastReturnComesWhileItLeaves(t *testing.T) {
+	b := setup(t, settings["UnorderedRabbitMQ"])
+	b.limitDeliveries()
+	conn, err := rabbitmq.Dial(brokers.Environment().RabbitMQ)
+	require.NoError(t, err)
+	defer conn.Close()
+	other, err := conn.Channel()
+	require.NoError(t, err)
+	take := func() (held rabbitmq.Delivery) {
+		b.until("the other process has the message", func() (found bool) {
+			held, found, err = other.Get(b.topic(), false)
+			require.NoError(t, err)
+			return found
+		})
+		return held
+	}
+	b.send(1)
+	require.NoError(t, take().Nack(false, true))
+	held := take()
+	giveBack := sync.OnceFunc(func() {
+		assert.NoError(t, held.Nack(false, true))
+		_, found, err := other.Get(b.topic(), false) // the queue answers after it has passed the message on
+		assert.NoError(t, err)
+		assert.False(t, found)
+	})
+	b.adjust = func(on broker.Broker) broker.Broker {
+		own := amqp.Broker{URL: on.(amqp.Broker).URL}
+		own.Connection.Dial = func(network, address string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(t.Context(), network, address)
+			return cancelling{conn, giveBack}, err
+		}
+		return own
+	}
+	p, way := b.startOver(role{Name: billing})
+	way.Refuses.Store(true)
+	b.exec(`SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND application_name = $1`, overWire)
+	b.send(1)
+	const stays = "keeps its messages"
+	b.until("it leaves or stays", func() bool { return strings.Contains(fmt.Sprint(p), leaves) || strings.Contains(fmt.Sprint(p), stays) })
+	require.Contains(t, fmt.Sprint(p), stays)
+	way.Refuses.Store(false)
+	b.send(1) // for its new consumer
+	b.handlesFrom(billing, 1)
 }
 
 func TestWait_ForADependencyUsesUpNoDeliveryLimit(t *testing.T) {
