@@ -39,16 +39,30 @@ type faultyStore struct {
 }
 
 func (f *faultyStore) Begin(ctx context.Context, claim store.Claim) (store.Unit, *store.Held, error) {
-	f.mu.Lock()
-	fault, before := f.fault, f.begun
-	f.begun++
-	f.mu.Unlock()
-	if fault != nil {
-		if err := fault(ctx, before); err != nil {
-			return nil, nil, err
-		}
+	if err := f.askFault(ctx, 1); err != nil {
+		return nil, nil, err
 	}
 	return f.Store.Begin(ctx, claim)
+}
+
+func (f *faultyStore) BeginBatch(ctx context.Context, claims []store.Claim) (store.Batch, []*store.Held, error) {
+	if err := f.askFault(ctx, len(claims)); err != nil {
+		return nil, nil, err
+	}
+	return f.Store.BeginBatch(ctx, claims)
+}
+
+func (f *faultyStore) askFault(ctx context.Context, claims int) error {
+	f.mu.Lock()
+	fault, before := f.fault, f.begun
+	f.begun += claims
+	f.mu.Unlock()
+	for n := 0; fault != nil && n < claims; n++ {
+		if err := fault(ctx, before+n); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (f *faultyStore) set(fault func(ctx context.Context, claimsBefore int) error) {

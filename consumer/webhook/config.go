@@ -99,9 +99,10 @@ func New(st Store, config Config) (*Ingest, error) {
 		Name: config.Name, Key: consumer.Metadata(HeaderID), // unused: this consumer gets no messages
 		Retention: config.Retention, Horizon: config.Sender.Resends,
 		HandlerTimeout: config.Timeout, ShutdownGrace: -1, BusyHold: config.Timeout / 2,
-		Isolation:    sql.LevelReadCommitted, // none of the program's code runs in its transactions
-		StoreRetries: -1,                     // outage.bridge retries
-		Front:        "webhook", OnEvent: config.OnEvent, Tracer: config.Tracer, Logger: config.Logger,
+		Isolation:            sql.LevelReadCommitted, // none of the program's code runs in its transactions
+		StoreRetries:         -1,                     // outage.bridge retries
+		HandlerLeavesNoState: true,                   // for the same reason as Isolation
+		Front:                "webhook", OnEvent: config.OnEvent, Tracer: config.Tracer, Logger: config.Logger,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("new webhook: %w", err)

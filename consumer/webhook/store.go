@@ -105,7 +105,7 @@ func encodeUnsendable(headers map[string]string) {
 	}
 }
 
-// lanes is how many events of one request are stored concurrently, each on its own connection. A batch of a
+// lanes is how many transactions of one request are open at once, each on its own connection. A batch of a
 // thousand must finish within the sender's timeout, or it never succeeds.
 const lanes = 4
 
@@ -167,29 +167,73 @@ func (i *Ingest) withoutStored(ctx context.Context, entries []entry) (left []ent
 }
 
 func (i *Ingest) storeInOrder(ctx context.Context, queue []entry) (tooLarge, failure error) {
-	for _, one := range queue {
-		err := i.storeOne(ctx, one)
+	for most := firstShared; len(queue) > 0; {
+		if stored := i.storeTogether(ctx, queue[:min(len(queue), most)]); stored > 0 {
+			queue, most = queue[stored:], max(sharedGrowth*stored, firstShared)
+			continue
+		}
+		err := i.storeOne(ctx, queue[0])
 		if errors.Is(err, store.ErrMessage) {
 			tooLarge = err
 		} else if err != nil {
 			return tooLarge, err
 		}
+		queue = queue[1:]
 	}
 	return tooLarge, nil
+}
+
+const (
+	// The transactions of a lane begin with firstShared events, and grow by the factor sharedGrowth. If one for all outlasted the
+	// sender's timeout on a slow database, no retry would get any further.
+	firstShared, sharedGrowth = 8, 4
+	// sharedBytes bounds the payloads of one transaction, which a store may keep in memory until COMMIT.
+	sharedBytes = 4 << 20
+)
+
+// storeTogether stores the leading entries in one transaction, and returns how many are stored, now or earlier. After a failure the
+// engine offers less room, so the entry that is at fault soon comes alone.
+func (i *Ingest) storeTogether(ctx context.Context, queue []entry) (stored int) {
+	claims := engine.TransactionalOf(i.claims)
+	queue = queue[:min(len(queue), claims.Room())]
+	if len(queue) < 2 || i.outage.away.Load() {
+		return 0
+	}
+	var shared engine.Batch
+	size := 0
+	for _, next := range queue {
+		input, err := i.inputOf(next)
+		if size += len(next.message.Payload); err != nil || size > sharedBytes {
+			break
+		}
+		shared.Inputs = append(shared.Inputs, input)
+	}
+	outcomes, _ := claims.HandleBatch(ctx, shared)
+	for stored < len(outcomes) && outcomes[stored].Acks() {
+		stored++
+	}
+	return stored
 }
 
 // variantSchema digests the variant of an event. A claim from v0.7.0 has no fingerprint, and matches any.
 var variantSchema = dedup.Schema{Action: "oncebox webhook", Fields: []dedup.Field{{Name: "variant"}}}
 
-// storeOne stores an event or its dead letter. The error wraps [store.ErrMessage] if the store has room for neither.
-func (i *Ingest) storeOne(ctx context.Context, stored entry) (err error) {
-	claim := engine.Input{Key: stored.key, Run: func(ctx context.Context, _ store.Tracking) (store.Answer, error) {
+// inputOf returns the call that claims an entry, and appends its message.
+func (i *Ingest) inputOf(stored entry) (claim engine.Input, err error) {
+	claim = engine.Input{Key: stored.key, Run: func(ctx context.Context, _ store.Tracking) (store.Answer, error) {
 		return store.Answer{}, i.appendTraced(ctx, stored.message)
 	}}
 	if variant := stored.event.variant; variant != "" {
-		if claim.Fingerprint, err = variantSchema.Fingerprint(map[string]dedup.Value{"variant": dedup.Bytes([]byte(variant))}); err != nil {
-			return err
-		}
+		claim.Fingerprint, err = variantSchema.Fingerprint(map[string]dedup.Value{"variant": dedup.Bytes([]byte(variant))})
+	}
+	return claim, err
+}
+
+// storeOne stores an event or its dead letter. The error wraps [store.ErrMessage] if the store has room for neither.
+func (i *Ingest) storeOne(ctx context.Context, stored entry) error {
+	claim, err := i.inputOf(stored)
+	if err != nil {
+		return err
 	}
 	err = i.outage.bridge(ctx, func() error {
 		_, outcome := engine.TransactionalOf(i.claims).Handle(ctx, claim)

@@ -24,9 +24,9 @@ import (
 // has promised it. The entrance must know that nothing before it needs to see each message. The engine must know that no
 // handler leaves anything in the transaction for the next.
 
-// Batch is messages that may share a transaction.
+// Batch is messages, or calls, that may share a transaction.
 type Batch struct {
-	// Inputs are in their order. Each has a Message with an Arrival.
+	// Inputs are in their order. Either all are calls, or each has a Message with an Arrival.
 	Inputs []Input
 	// RunAll handles all new messages in one call, in place of the Run of each. It may be nil.
 	RunAll func(ctx context.Context, fresh []Member) error

@@ -323,7 +323,7 @@ func (c *Core) watchBatchReading(ctx context.Context, inputs []Input) (suspects 
 	var doubted []feedback.Envelope
 	var indexes []int
 	for i, in := range inputs {
-		if c.mayHaveKilled(in.Message) {
+		if in.Message != nil && c.mayHaveKilled(in.Message) {
 			doubted, indexes = append(doubted, in.Message.Envelope), append(indexes, i)
 		}
 	}
