@@ -58,7 +58,7 @@ func (c *connection) readerOf(name string) *reader {
 	defer c.mu.Unlock()
 	found := c.readers[name]
 	if found == nil {
-		found = &reader{calls: make(chan *call)}
+		found = &reader{calls: make(chan *call), backlog: newBacklog()}
 		found.life, found.end = context.WithCancelCause(context.Background())
 		if c.refusal != nil {
 			found.end(c.refusal)

@@ -54,6 +54,9 @@ type Broker struct {
 // messages of a consumer run at once; that defaults to half of the pool's connections, and to at most 16. Observe mode neither
 // orders nor limits them.
 //
+// A consumer takes on up to 32 MiB of messages, and further calls wait. A message whose caller has given up keeps its place, and a
+// later call with an equal delivery waits for that one.
+//
 // The handler gets none of the values of ctx, since a retry may run in another process. So put what it needs, such as a routing key, into
 // the delivery's Metadata. The delivery's Topic is not used. Deliver keeps no reference to Payload or Metadata.
 func (b *Broker) Deliver(ctx context.Context, name string, delivery consumer.Delivery) error {
@@ -68,6 +71,7 @@ func (b *Broker) Deliver(ctx context.Context, name string, delivery consumer.Del
 	b.mu.Unlock()
 	one := &call{ctx: ctx, sent: delivery.Sent, done: make(chan error, 1)}
 	one.message = flow.MessageOf(delivery.ID, delivery.OrderingKey, delivery.Payload, delivery.Metadata)
+	one.size = sizeOf(one.message)
 	own, err := to.readerOf(name).deliver(one)
 	if err != nil {
 		return fmt.Errorf("consumer %s: deliver: %w", name, err)

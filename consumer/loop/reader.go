@@ -32,8 +32,15 @@ type call struct {
 	ctx     context.Context  //nolint:containedctx // the reader's goroutine makes the message of an observer from it
 	message *message.Message // each delivery gets a copy
 	sent    time.Time
-	// done gets nil when the message is acked. An observer's gets the handler's result.
+	// done is closed when the message is acked. An observer's gets the handler's result.
 	done chan error
+	// size is what the call keeps in memory, in bytes.
+	size int
+
+	// The mutex of the backlog guards the rest.
+	isAcked bool
+	// digest is zero until a caller has given up.
+	digest digest
 }
 
 // reader takes the calls for one consumer.
@@ -41,7 +48,8 @@ type call struct {
 // Invariant: a call that was taken stays in its lane, also if its caller gives up. Otherwise a later one of its key would pass it.
 type reader struct {
 	// calls has no buffer, and Go serves waiting senders in the order in which they came.
-	calls chan *call
+	calls   chan *call
+	backlog *backlog
 	// life ends with the error for all calls that are left.
 	life  context.Context //nolint:containedctx // only its cause is used
 	end   context.CancelCauseFunc
@@ -60,29 +68,40 @@ func (r *reader) deliver(one *call) (own, err error) {
 		return nil, err
 	}
 	r.isFed.Store(true)
+	if earlier := r.backlog.abandonedCopyOf(one); earlier != nil {
+		return r.await(one.ctx, earlier)
+	}
 	select {
 	case r.calls <- one:
+		return r.await(one.ctx, one)
 	case <-r.life.Done():
 		return nil, context.Cause(r.life)
 	case <-one.ctx.Done():
 		return nil, one.ctx.Err()
 	}
-	givenUp := one.ctx.Done()
+}
+
+// await is the rest of deliver, for a call that was taken.
+func (r *reader) await(ctx context.Context, taken *call) (own, err error) {
+	givenUp := ctx.Done()
 	if r.observes { // no claim would keep the redelivery from running, and the handler sees the end of ctx itself
 		givenUp = nil
 	}
 	select {
-	case own = <-one.done:
+	case own = <-taken.done:
 		return own, nil
 	case <-givenUp:
-		err = one.ctx.Err()
+		r.backlog.abandon(taken)
+		err = ctx.Err()
 	case <-r.life.Done():
 		err = errStopped
 	}
-	if len(one.done) > 0 {
-		return <-one.done, nil
+	select {
+	case own = <-taken.done:
+		return own, nil
+	default:
+		return nil, err
 	}
-	return nil, err
 }
 
 func (r *reader) open(to broker.Subscription, told feedback.Subscription, output *subscription.Output, log *subscription.Log) subscription.Run {
@@ -97,11 +116,12 @@ func (r *reader) open(to broker.Subscription, told feedback.Subscription, output
 	doubt, oldest := int32(min(subscription.DefaultWindow(leastDoubt, concurrency, to.Batch), math.MaxInt32)), r.began
 	r.ofNew.Store(doubt)
 	return func(ctx, stopping, patience context.Context) {
-		source := lanes.Open(ctx, stopping, patience, subscription.Hooks[*call]{Acked: func(one *call) { one.done <- nil }})
+		source := lanes.Open(ctx, stopping, patience, subscription.Hooks[*call]{Acked: r.backlog.finish})
 		defer source.Close()
 		for room := source.Room(); room > 0; room = source.Room() {
-			entries := r.take(stopping, room)
+			entries := r.take(stopping, room, r.backlog.awaitRoom(stopping))
 			for _, one := range entries {
+				r.backlog.add(one.One)
 				if one.Stamp.Before(oldest) { // NATS and Pub/Sub redeliver after a timeout, behind any number of later messages
 					oldest = one.Stamp
 					r.ofOld.Store(doubt)
@@ -115,15 +135,16 @@ func (r *reader) open(to broker.Subscription, told feedback.Subscription, output
 	}
 }
 
-// take waits for a call, and returns it with those that are waiting behind it.
-func (r *reader) take(stopping context.Context, most int) (all []subscription.Entry[*call]) {
+// take waits for a call, and returns it with those that are waiting behind it. The last may exceed mostBytes.
+func (r *reader) take(stopping context.Context, most, mostBytes int) (all []subscription.Entry[*call]) {
 	var one *call
 	select {
 	case one = <-r.calls:
 	case <-stopping.Done():
 	}
 	for one != nil {
-		if all = append(all, subscription.Entry[*call]{One: one, Stamp: one.sent}); len(all) == most {
+		all = append(all, subscription.Entry[*call]{One: one, Stamp: one.sent})
+		if mostBytes -= one.size; len(all) == most || mostBytes <= 0 {
 			break
 		}
 		select {
@@ -158,7 +179,7 @@ func (r *reader) observe(ctx, stopping, patience context.Context, output *subscr
 	defer running.Wait()
 	values := context.WithoutCancel(ctx)
 	for stopping.Err() == nil {
-		for _, entry := range r.take(stopping, 1) {
+		for _, entry := range r.take(stopping, 1, 0) {
 			one := entry.One
 			if !awaitOpen(one.ctx, stopping, output.Gate()) {
 				one.done <- cmp.Or(one.ctx.Err(), errStopped)

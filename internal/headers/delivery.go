@@ -81,6 +81,11 @@ func IsOfDelivery(name string) bool {
 		slices.ContainsFunc(ofDeliveries, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 
+// CountsDeliveries reports whether a broker changes this metadata when it delivers a message again.
+func CountsDeliveries(name string) bool {
+	return slices.Contains([]string{"kafka_attempt", "nats_delivered", "amqp_redelivered", "x-delivery-count", "x-acquired-count", "sqs_receive_count"}, name)
+}
+
 // Headers that package loop gets as they are on the wire.
 const (
 	// UUID is where Watermill's publishers and the sinks put a message's ID, on every broker.
