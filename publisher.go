@@ -8,7 +8,6 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/oncebox/oncebox/consumer"
-	"github.com/oncebox/oncebox/outbox"
 )
 
 // Publisher returns the publisher for handlers on a router of your own, and for the buses of package cqrs. It passes each message to [Publish],
@@ -58,17 +57,6 @@ func (p *passage) publish(ctx context.Context, topic string, event *message.Mess
 		p.unpublished.Store(&err)
 	}
 	return err
-}
-
-// scopeSettlement lets events in [consumer.Settle] get the consumer's settings, and inherit from its message. The context of those writes
-// derives from the one that the message has before its lease is taken.
-func (w *wired) scopeSettlement(next message.HandlerFunc) message.HandlerFunc {
-	return func(msg *message.Message) ([]*message.Message, error) {
-		inside := w.scope
-		inside.message = msg
-		msg.SetContext(inside.in(outbox.WithIncoming(msg.Context(), msg)))
-		return next(msg)
-	}
 }
 
 // eventContext has the transaction of a passage, and the values that a handler has given its event.

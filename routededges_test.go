@@ -3,6 +3,7 @@ package oncebox_test
 import (
 	"context"
 	"io"
+	"log/slog"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox"
+	"github.com/oncebox/oncebox/broker/pubsub"
 	"github.com/oncebox/oncebox/consumer"
 	"github.com/oncebox/oncebox/internal/roles"
 	"github.com/oncebox/oncebox/internal/servicestate"
@@ -251,6 +253,30 @@ func TestRouted_AnEventThatIsPublishedInSettleIsLikeOneThatIsReturned(t *testing
 		p.partition.Send(order)
 		p.play()
 		require.Equal(t, []string{"settled", "returned"}, p.events())
+		for _, event := range p.published {
+			require.Equal(t, []string{"account", "c1"}, []string{event.Metadata[outbox.MetadataKey], middleware.MessageCorrelationID(event)}, string(event.Payload))
+		}
+	})
+}
+
+func TestHandleLeased_AnEventThatIsPublishedInSettleIsLikeOneOfBook(t *testing.T) {
+	t.Parallel()
+	inProgram(t, func(t *testing.T, p *program) {
+		p.s = oncebox.New(oncebox.On(memory.Backend{Store: p.store}), oncebox.Config{
+			Broker:    pubsub.Broker{Subscriber: func(string) (message.Subscriber, error) { return p.partition, nil }, Publisher: p, Horizon: time.Hour},
+			NoSignals: true, NoMetrics: true, Logger: slog.New(slog.DiscardHandler),
+		})
+		oncebox.HandleLeased(p.s, "paying", "orders", consumer.Manual(), func(ctx context.Context, _ []byte) (int, error) {
+			return 0, consumer.Settle(ctx, func(ctx context.Context) error { return oncebox.Publish(ctx, "paid", []byte("settled")) })
+		}, func(ctx context.Context, _ *memory.Tx, _ []byte, _ int) error {
+			return oncebox.Publish(ctx, "paid", []byte("booked"))
+		})
+		p.s.Configure(func(c *oncebox.Settings) { c.Key = consumer.MessageUUID() })
+		order := message.NewMessage("o1", nil)
+		middleware.SetCorrelationID("c1", order)
+		p.partition.Send(order)
+		p.play()
+		require.Equal(t, []string{"settled", "booked"}, p.events())
 		for _, event := range p.published {
 			require.Equal(t, []string{"account", "c1"}, []string{event.Metadata[outbox.MetadataKey], middleware.MessageCorrelationID(event)}, string(event.Payload))
 		}
