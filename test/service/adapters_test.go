@@ -142,6 +142,8 @@ func onTablesOfV4(schema wmsql.SchemaAdapter, offsets wmsql.OffsetsAdapter, grou
 	}
 }
 
+// onPushDurable has an AckWait that outlasts a slow start, so that no copy is on its way when a test stops. watermill-nats v2.1.3 closes its channel
+// without waiting for its own delivery, which the race detector reports.
 func onPushDurable(t *testing.T, topic string) (message.Publisher, subscriberMaker) {
 	conn, err := natsgo.Connect(server(t, "ONCEBOX_NATS_URL"))
 	require.NoError(t, err)
@@ -152,7 +154,7 @@ func onPushDurable(t *testing.T, topic string) (message.Publisher, subscriberMak
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = js.DeleteStream(topic) })
 	_, err = js.AddConsumer(topic, &natsgo.ConsumerConfig{
-		Durable: "billing", DeliverSubject: natsgo.NewInbox(), AckPolicy: natsgo.AckExplicitPolicy, AckWait: 2 * time.Second, MaxAckPending: 1,
+		Durable: "billing", DeliverSubject: natsgo.NewInbox(), AckPolicy: natsgo.AckExplicitPolicy, AckWait: 15 * time.Second, MaxAckPending: 1,
 	})
 	require.NoError(t, err)
 	publisher, err := wmnats.NewPublisher(wmnats.PublisherConfig{URL: conn.ConnectedUrl()}, nil)
