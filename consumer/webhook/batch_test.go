@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/oncebox/oncebox/consumer/webhook"
-	"github.com/oncebox/oncebox/store"
 )
 
 // batchPeer is a sender that puts many events into a request.
@@ -55,12 +54,7 @@ func (p batchPeer) retryAfterHalf(t *testing.T) {
 		elements = append(elements, p.element(fmt.Sprint("e-", n)))
 	}
 	body := fmt.Sprintf(p.around, strings.Join(elements, ", \n"))
-	b.store.set(func(_ context.Context, claimsBefore int) error {
-		if claimsBefore >= 20 {
-			return store.ErrUnavailable
-		}
-		return nil
-	})
+	b.store.left = new(20)
 	b.status(http.StatusServiceUnavailable, p.with(body, "", 0))
 	half := b.payloads()
 	require.Len(t, half, 20)

@@ -36,6 +36,8 @@ type faultyStore struct {
 	mu    sync.Mutex
 	fault func(ctx context.Context, claimsBefore int) error
 	begun int
+	// left is how many more claims it takes before it is unavailable, or nil for any number.
+	left *int
 }
 
 func (f *faultyStore) Begin(ctx context.Context, claim store.Claim) (store.Unit, *store.Held, error) {
@@ -56,7 +58,14 @@ func (f *faultyStore) askFault(ctx context.Context, claims int) error {
 	f.mu.Lock()
 	fault, before := f.fault, f.begun
 	f.begun += claims
+	isOver := f.left != nil && *f.left < claims
+	if f.left != nil && !isOver {
+		*f.left -= claims
+	}
 	f.mu.Unlock()
+	if isOver {
+		return store.ErrUnavailable
+	}
 	for n := 0; fault != nil && n < claims; n++ {
 		if err := fault(ctx, before+n); err != nil {
 			return err
@@ -68,7 +77,7 @@ func (f *faultyStore) askFault(ctx context.Context, claims int) error {
 func (f *faultyStore) set(fault func(ctx context.Context, claimsBefore int) error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.fault, f.begun = fault, 0
+	f.fault, f.begun, f.left = fault, 0, nil
 }
 
 func setup(t *testing.T, sender webhook.Sender, change func(*webhook.Config)) *bed {
