@@ -43,6 +43,9 @@ func TestAlone_FindsARefundThatIsBookedAsAnOrder(t *testing.T) {
 func TestAlone_NoticesEachBrokenPromise(t *testing.T) {
 	t.Parallel()
 	r := openThisTree(t)
+	for _, copied := range r.beds[0].databases { // with one namespace, the provider refuses the payment that has the other's key
+		require.NoError(t, copied.exec(t.Context(), `UPDATE oncebox.outbox_origin SET id = md5('the same database')::uuid`))
+	}
 	const loseLetter, ofLetter = "DELETE FROM oncebox.dead_letter", "AFTER INSERT ON oncebox.dead_letter"
 	for _, c := range []struct{ name, story, when, does, want string }{
 		{"an effect is doubled", "consumer billing; send m1", "AFTER INSERT ON effect", "INSERT INTO effect SELECT NEW.* WHERE pg_trigger_depth() = 1", "surplus"},
