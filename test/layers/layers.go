@@ -216,7 +216,7 @@ var shortForms = map[string]string{
 	"examples/dynamodb": "", "test/random/streams": "", "test/random/incarnations": "",
 	"test/measure/bench": "", "test/measure/sinks": "", "test/measure/console": "", "test/measure/growth": "", "test/measure/sweep": "",
 	"test/measure/stores": "", "test/measure/peers/consume": "", "test/measure/peers/flow": "", "test/measure/peers/relay": "",
-	"test/measure/peers/saga": "",
+	"test/measure/peers/saga": "", "test/measure/peers/wide": "",
 }
 
 // The build tags. Those of the core leave out every client but those of Postgres and NATS.
