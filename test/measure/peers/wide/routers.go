@@ -123,7 +123,8 @@ func routedOnKafka(ctx context.Context, t *turn) error {
 	return t.auditInvoices(ctx, serve(ctx, s, t.awaitAll))
 }
 
-var redisReading = brokers.Reading{Back: patience, Logger: bed.Quiet}
+// redisReading has no logger, since the adapter logs an error for the read that is open at its end.
+var redisReading = brokers.Reading{Back: patience}
 
 func plainRedisRouter(ctx context.Context, t *turn) error {
 	return t.withTopic(ctx, brokers.Redis, func(broker brokers.Broker, topic string) error {
