@@ -1,4 +1,4 @@
-// Command wide times each way into oncebox beside the same work without it, with default settings.
+// Command wide times ways into oncebox, each beside a baseline.
 //
 // A row has two ways, which take turns: its baseline, and ours. Each turn has a new database, and handles a fixed number of messages
 // after a warm-up. Its effects are then counted. A ratio is taken within a round, and the median of the rounds counts.
@@ -8,7 +8,9 @@
 //	turn.go       one turn: its database and its books; stopwatch.go has its time
 //	network.go    the delay before Postgres
 //	report.go     the tables, and the line that programs read
-//	orders.go     the message and the handlers that most rows share; running.go starts and stops them
+//	orders.go     the message and the handlers that most rows share
+//	topics.go     a broker's topic that is filled with orders
+//	running.go    starting and stopping services and workers
 //	loops.go, backlogs.go, webhooks.go, nats.go, routers.go, sqs.go, jobs.go    the ways
 //
 // Run it on a machine that has nothing else to do: make bench/wide.

@@ -15,20 +15,17 @@ import (
 
 const jobInterval = 2 * time.Second
 
-// skipWarmup returns the number of jobs, of which the first one to finish starts the stopwatch.
-func (t *turn) skipWarmup() int {
-	t.stopwatch = newStopwatch(1, t.total-t.warmup, t.trips)
-	return t.total
-}
+// shortenWarmup lets the first job that finishes start the stopwatch.
+func (t *turn) shortenWarmup() { t.stopwatch = newStopwatch(1, t.total-t.warmup, t.trips) }
 
 // plainJobs starts a goroutine for each job, as a scheduler in memory does.
 func plainJobs(ctx context.Context, t *turn) error {
-	count := t.skipWarmup()
-	err := forEach(ctx, 0, count, count, func(ctx context.Context, _ int) error { return t.pool.Ping(ctx) })
+	t.shortenWarmup()
+	err := forEach(ctx, 0, t.total, t.total, func(ctx context.Context, _ int) error { return t.pool.Ping(ctx) })
 	if err != nil {
 		return err
 	}
-	return t.auditInvoices(ctx, forEach(ctx, 0, count, count, func(ctx context.Context, number int) error {
+	return t.auditInvoices(ctx, forEach(ctx, 0, t.total, t.total, func(ctx context.Context, number int) error {
 		return t.billPlainly(ctx, orderJSON(number))
 	}))
 }
@@ -52,9 +49,10 @@ func (s *schedule) isMeasured(job int, at time.Time) bool {
 }
 
 func scheduledJobs(ctx context.Context, t *turn) error {
+	t.shortenWarmup()
 	config := defaultsOn(nil)
 	config.NoRelay = true
-	s, times := oncebox.New(oncebox.Postgres(t.dsn), config), &schedule{jobs: t.skipWarmup(), haveRun: make(map[int]bool)}
+	s, times := oncebox.New(oncebox.Postgres(t.dsn), config), &schedule{jobs: t.total, haveRun: make(map[int]bool)}
 	for number := range times.jobs {
 		oncebox.AddJob(s, jobs.Config{Name: orderID(number), Every: jobInterval, CatchUp: jobs.All}, func(ctx context.Context, tx pgx.Tx, at time.Time) error {
 			if !times.isMeasured(number, at) {

@@ -4,13 +4,10 @@ import (
 	"context"
 	"io"
 	"net"
-	"time"
 
 	"github.com/oncebox/oncebox/internal/testing/roundtrips"
+	"github.com/oncebox/oncebox/test/measure/peers/internal/bed"
 )
-
-// latency is what the network adds to a round trip, at least.
-const latency = time.Millisecond
 
 // network is a proxy that delays and counts round trips. Unlike a dialer, it also reaches the command, and pools that oncebox opens itself.
 type network struct {
@@ -24,7 +21,7 @@ func openNetwork(ctx context.Context, server string) (*network, error) {
 	if err != nil {
 		return nil, err
 	}
-	proxy := &network{Listener: listener, trips: roundtrips.Counter{Network: latency}}
+	proxy := &network{Listener: listener, trips: roundtrips.Counter{Network: bed.Latency}}
 	go func() {
 		for {
 			client, err := listener.Accept()

@@ -46,7 +46,7 @@ func Open(ctx context.Context, command string, volatile bool) (_ *Bed, err error
 		return nil, fmt.Errorf("ONCEBOX_POSTGRES_DSN or ONCEBOX_KAFKA_BROKERS is not set; run `make bench/%s`, which starts both", command)
 	}
 	b := &Bed{Brokers: strings.Split(brokers, ","), run: fmt.Sprintf("oncebox_%s_%x", command, time.Now().UnixNano()), schemas: make(map[string]bool)}
-	b.far.Network = network
+	b.far.Network = Latency
 	if b.Admin, err = pgxpool.New(ctx, dsn); err != nil {
 		return nil, errors.New("ONCEBOX_POSTGRES_DSN can't be parsed") // the error would show it
 	}

@@ -24,8 +24,8 @@ type Tables struct {
 	Far bool
 }
 
-// network is what Far adds to a round trip, at least.
-const network = time.Millisecond
+// Latency is what a simulated network adds to a round trip, at least.
+const Latency = time.Millisecond
 
 // NewTables makes empty tables, and returns a pool whose round trips are counted. The caller closes it.
 func (b *Bed) NewTables(ctx context.Context, tables Tables) (*pgxpool.Pool, error) {
